@@ -115,17 +115,14 @@ pub(super) async fn list(dir: PathBuf) -> io::Result<Vec<Entry>> {
         .await
 }
 
-/// Deletes files in a directory, skipping those that don't exist.
+/// Deletes files in a directory, skipping those that don't exist. The caller provides the thread.
 #[cfg(feature = "s3")]
-pub(super) async fn delete(dir: PathBuf, names: Vec<String>) -> io::Result<()> {
-    detached(move || {
-        let delete = |name| match fs::remove_file(dir.join(name)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            deleted => deleted,
-        };
-        // A file that can't be deleted doesn't spare the others.
-        let results: Vec<_> = names.iter().map(delete).collect();
-        results.into_iter().collect()
-    })
-    .await
+pub(super) fn delete_files(dir: &Path, names: &[String]) -> io::Result<()> {
+    let delete = |name| match fs::remove_file(dir.join(name)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        deleted => deleted,
+    };
+    // A file that can't be deleted doesn't spare the others.
+    let results: Vec<_> = names.iter().map(delete).collect();
+    results.into_iter().collect()
 }

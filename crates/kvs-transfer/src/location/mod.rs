@@ -4,9 +4,12 @@
 //! file and then [stored](Location::store), and one that comes from there is first [fetched](Location::fetch).
 //!
 //! - [`local`]: files and pipes. `s3`: object storage. [`name`]: the names of scheduled backups.
+//! - `repository`: the storage of a continuous backup.
 
 pub mod local;
 pub mod name;
+#[cfg(feature = "s3")]
+mod repository;
 #[cfg_attr(not(feature = "s3"), path = "s3_disabled.rs")]
 mod s3;
 
@@ -20,6 +23,8 @@ use kvs_frontend::error::{Failure, Result};
 use kvs_macros::boxed;
 use tempfile::{NamedTempFile, TempPath};
 
+#[cfg(feature = "s3")]
+pub use repository::shipping_failure;
 use s3::Bucket;
 
 /// The target of the log lines of this module and its submodules.
@@ -235,7 +240,10 @@ impl Location {
     #[boxed]
     pub async fn delete(&self, names: Vec<String>, s3: &S3Options) -> Result {
         let deleted = match self {
-            Self::Path(dir) => local::delete(dir.clone(), names).await,
+            Self::Path(dir) => {
+                let dir = dir.clone();
+                local::detached(move || local::delete_files(&dir, &names)).await
+            }
             Self::Stdio => Err(ErrorKind::NotADirectory.into()),
             Self::S3 { bucket, key } => Bucket::open(bucket, s3)?.delete(key, names).await,
         };

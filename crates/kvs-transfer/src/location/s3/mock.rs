@@ -10,7 +10,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{Request, State};
-use axum::http::header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, RANGE};
+use axum::http::header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, IF_NONE_MATCH, RANGE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
@@ -56,6 +56,8 @@ pub(super) struct Store {
     pub(super) object: Option<Bytes>,
     /// The escaped keys that a listing returns, one per page. One that ends in a slash is a common prefix.
     pub(super) keys: Vec<&'static str>,
+    /// Whether `If-None-Match` has no effect.
+    pub(super) ignores_conditions: bool,
     /// The number of writes, which is also the object's ETag.
     version: u32,
     /// The parts of the unfinished upload.
@@ -96,6 +98,11 @@ impl Store {
         };
         let etag = [(ETAG, self.version.to_string())];
         match (operation, self.object.clone()) {
+            (Operation::Put, Some(_))
+                if headers.contains_key(IF_NONE_MATCH) && !self.ignores_conditions =>
+            {
+                return error(412, "PreconditionFailed");
+            }
             (Operation::Put, _) => self.write(Some(body)),
             (Operation::Delete, _) => self.write(None),
             (Operation::Abort, _) => self.parts = None,
@@ -117,6 +124,9 @@ impl Store {
             (Operation::Head | Operation::Get, None) => return error(404, "NoSuchKey"),
             (Operation::Head, Some(object)) => {
                 return (etag, [(CONTENT_LENGTH, object.len())], ()).into_response();
+            }
+            (Operation::Get, Some(object)) if !headers.contains_key(RANGE) => {
+                return (etag, object).into_response();
             }
             (Operation::Get, Some(object)) => {
                 let range = headers[RANGE].to_str().unwrap().trim_start_matches("bytes=");

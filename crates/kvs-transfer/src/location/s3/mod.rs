@@ -3,10 +3,12 @@
 //! Archives are transferred in parts, so memory use and the length of a request don't depend on their size.
 //!
 //! - [`transport`]: retries. [`retries`]: the pauses between them. [`xml`]: errors and listings.
+//! - [`segments`]: the objects of a continuous backup.
 
 #[cfg(test)]
 mod mock;
 mod retries;
+mod segments;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -20,7 +22,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::maybe_done;
@@ -47,6 +49,8 @@ const PART_BYTES: u64 = 8 << 20;
 const PARTS_MAX: u64 = 10_000;
 /// The number of parts that are in memory, and in transit, at a time.
 const CONCURRENT_PARTS: usize = 2;
+/// The number of objects that are deleted at a time. At 50 ms each, the segments of a day take under a minute.
+const CONCURRENT_DELETES: usize = 32;
 /// How long the server may take to start a response, or pause within one, unless `AWS_TIMEOUT` is set.
 const SILENCE_MAX: &str = "30s";
 /// How long a response that keeps arriving may take. S3 sends whitespace for minutes while it completes an upload.
@@ -58,15 +62,19 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Bucket {
     client: AmazonS3,
     retries: Retries,
+    /// Whether the server honours `If-None-Match`, once that is known.
+    has_conditional_put: OnceLock<bool>,
 }
 
 impl Bucket {
     /// Creates a client from the flags and the `AWS_*` environment variables. It sends no request.
     pub(super) fn open(bucket: &str, args: &S3Options) -> Result<Self> {
-        let variables = std::env::vars_os().filter_map(|(name, value)| {
-            Some((name.into_string().ok()?, value.into_string().ok()?))
-        });
-        Self::with_variables(bucket, args, variables.collect(), Retries::default())
+        Self::with_variables(bucket, args, environment(), Retries::default())
+    }
+
+    /// Like [`open`](Self::open), with shorter pauses between retries.
+    pub(super) fn open_for_segments(bucket: &str, args: &S3Options) -> Result<Self> {
+        Self::with_variables(bucket, args, environment(), Retries::for_segments())
     }
 
     fn with_variables(
@@ -82,7 +90,11 @@ impl Bucket {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let builder = builder.with_http_connector(Connector(retries.clone()));
         let client = builder.with_bucket_name(bucket).build();
-        Ok(Self { client: client.map_err(|error| refused(one_line(&error)))?, retries })
+        Ok(Self {
+            client: client.map_err(|error| refused(one_line(&error)))?,
+            retries,
+            has_conditional_put: OnceLock::new(),
+        })
     }
 
     /// Uploads a file, and checks the size of the object. If that fails or `stop` completes, the upload is aborted.
@@ -171,7 +183,7 @@ impl Bucket {
 
     /// Downloads an object into `file`.
     #[boxed]
-    pub(super) async fn download(self, key: &str, file: File) -> io::Result<()> {
+    pub(super) async fn download(&self, key: &str, file: File) -> io::Result<()> {
         let (key, file) = (parse_key(key)?, Arc::new(file));
         let object = self.client.head(&key).await.map_err(explain)?;
         let parts = stream::iter(parts(object.size, PART_BYTES)).map(|part| {
@@ -191,7 +203,7 @@ impl Bucket {
     }
 
     /// Lists the objects directly under `prefix`, except those with [odd keys](xml::without_odd_keys).
-    pub(super) async fn list(self, prefix: &str) -> io::Result<Vec<Entry>> {
+    pub(super) async fn list(&self, prefix: &str) -> io::Result<Vec<Entry>> {
         let prefix = parse_key(prefix)?;
         let listing = self.client.list_with_delimiter(Some(&prefix)).await.map_err(explain)?;
         let entries = listing.objects.into_iter().filter_map(|object| {
@@ -203,15 +215,28 @@ impl Bucket {
         Ok(entries.collect())
     }
 
-    /// Deletes objects directly under `prefix`. One that can't be deleted doesn't spare the others.
-    pub(super) async fn delete(self, prefix: &str, names: Vec<String>) -> io::Result<()> {
-        let mut result = Ok(());
-        for name in names {
+    /// Deletes objects directly under `prefix`. One that can't be deleted doesn't spare the others, but an outage does.
+    #[boxed]
+    pub(super) async fn delete(&self, prefix: &str, names: Vec<String>) -> io::Result<()> {
+        let deletions = stream::iter(names).map(|name| async move {
             let key = parse_key(&format!("{}/{name}", prefix.trim_end_matches('/')))?;
-            result = result.and(ok_if_missing(self.client.delete(&key).await));
+            ok_if_missing(self.client.delete(&key).await)
+        });
+        let (mut deletions, mut result) = (deletions.buffer_unordered(CONCURRENT_DELETES), Ok(()));
+        while let Some(deleted) = deletions.next().await {
+            match deleted {
+                Err(error) if error.kind() == ErrorKind::TimedOut => return Err(error),
+                deleted => result = result.and(deleted),
+            }
         }
         result
     }
+}
+
+fn environment() -> Vec<(String, String)> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
 }
 
 /// Applies the environment `variables` and then the flags. An error never quotes a value.
@@ -327,11 +352,12 @@ fn ok_if_missing(deleted: object_store::Result<()>) -> io::Result<()> {
 
 /// Converts an error of the library into a short one that says what to check.
 fn explain(error: object_store::Error) -> io::Error {
-    use object_store::Error::{NotFound, PermissionDenied, Unauthenticated};
+    use object_store::Error::{NotFound, NotImplemented, PermissionDenied, Unauthenticated};
 
     let cause = xml::summarize_error(&one_line(error.source().unwrap_or(&error)));
     let kind = match &error {
         NotFound { .. } => ErrorKind::NotFound,
+        NotImplemented { .. } => ErrorKind::Unsupported,
         PermissionDenied { .. } | Unauthenticated { .. } => ErrorKind::PermissionDenied,
         _ => transport_error(&error).map_or(ErrorKind::Other, io::Error::kind),
     };

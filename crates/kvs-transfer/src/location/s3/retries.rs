@@ -7,6 +7,8 @@ use tokio::time::{Instant, sleep};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The longest pause for a segment, because it adds to the lag of a continuous backup after an outage.
+const SEGMENT_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// How long an outage may last. It starts at the first failure, because the first attempt may itself take longer.
 const RETRY_WINDOW: Duration = Duration::from_secs(45);
 
@@ -27,6 +29,10 @@ impl Default for Retries {
 impl Retries {
     pub(super) fn new(first_pause: Duration, window: Duration) -> Self {
         Self { backoff: Backoff::new(first_pause, PAUSE_MAX), window, first_failure: None }
+    }
+
+    pub(super) fn for_segments() -> Self {
+        Self { backoff: Backoff::new(FIRST_PAUSE, SEGMENT_PAUSE_MAX), ..Self::default() }
     }
 
     /// Returns how long a request is retried.

@@ -201,6 +201,56 @@ async fn a_locked_object_does_not_spare_the_others() {
     assert_eq!(server.with_store(|store| store.count(Operation::Delete)), 2);
 }
 
+#[tokio::test]
+async fn an_outage_stops_a_long_deletion() {
+    let server = Mock::start(|_, _| Some(TRANSIENT[0])).await;
+    let names = (0..1_000).map(|n| n.to_string()).collect();
+    client(server.address, "1h", Duration::ZERO).delete("kvs", names).await.unwrap_err();
+    assert!(server.with_store(|store| store.count(Operation::Delete)) <= CONCURRENT_DELETES);
+}
+
+#[tokio::test]
+async fn a_segment_is_not_replaced_with_or_without_conditional_writes() {
+    for (first_put, ignores_conditions, is_conditional) in [
+        (None, false, true),
+        (Some(Fault::Error(409, "ConditionalRequestConflict")), false, true),
+        (Some(Fault::Error(501, "NotImplemented")), false, false),
+        (None, true, false),
+    ] {
+        let server =
+            Mock::start(move |it, n| first_put.filter(|_| (it, n) == (Operation::Put, 0))).await;
+        server.with_store(|store| store.ignores_conditions = ignores_conditions);
+        let bucket = patient(&server);
+        assert_eq!(bucket.read("a", 3).await.unwrap(), None);
+        assert!(bucket.create("a", b"one".into()).await.unwrap());
+        assert_eq!(bucket.has_conditional_put.get(), Some(&is_conditional));
+        assert!(!bucket.create("a", b"two".into()).await.unwrap());
+        assert!(!patient(&server).create("a", b"two".into()).await.unwrap());
+        assert_eq!(bucket.read("a", 3).await.unwrap().unwrap(), b"one");
+        assert!(bucket.read("a", 2).await.unwrap_err().to_string().contains("exceeds 2 bytes"));
+    }
+}
+
+#[tokio::test]
+async fn a_missing_bucket_or_a_conflict_says_nothing_about_a_segment() {
+    let server = Mock::start(|operation, _| match operation {
+        Operation::Put => Some(Fault::Error(409, "InvalidBucketState")),
+        _ => Some(Fault::Error(404, "NoSuchBucket")),
+    })
+    .await;
+    let bucket = patient(&server);
+    bucket.create("a", Vec::new()).await.unwrap_err();
+    assert_eq!(bucket.read("a", 3).await.unwrap_err().kind(), ErrorKind::NotFound);
+    assert_eq!(bucket.names_after("log", "1").await.unwrap_err().kind(), ErrorKind::NotFound);
+}
+
+#[tokio::test]
+async fn a_listing_from_an_offset_has_only_later_names_in_the_directory() {
+    let server = Mock::start(|_, _| None).await;
+    server.with_store(|store| store.keys = vec!["log/1", "log/2", "log/3/4", "log/5"]);
+    assert_eq!(patient(&server).names_after("log", "1").await.unwrap(), ["2", "5"]);
+}
+
 fn owned(variables: &[(&str, &str)]) -> Vec<(String, String)> {
     variables.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect()
 }

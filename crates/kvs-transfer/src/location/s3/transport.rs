@@ -29,8 +29,18 @@ const RESPONSE_BYTES_MAX: usize = 2 * PART_BYTES as usize;
 /// The shortest time between two warnings about retries. An upload may have thousands of requests.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The error codes that ask for a retry, whichever status they come with.
-const TRANSIENT_CODES: &[&str] =
-    &["InternalError", "OperationAborted", "RequestTimeout", "ServiceUnavailable", "SlowDown"];
+const TRANSIENT_CODES: &[&str] = &[
+    "ConditionalRequestConflict",
+    "InternalError",
+    "OperationAborted",
+    "RequestTimeout",
+    "ServiceUnavailable",
+    "SlowDown",
+];
+
+/// An extension of a request that replaces [`RESPONSE_BYTES_MAX`] for a successful response.
+#[derive(Clone, Copy)]
+pub(super) struct ResponseBytesMax(pub(super) usize);
 
 /// Creates the library's HTTP clients, each with these retries.
 #[derive(Debug)]
@@ -83,7 +93,8 @@ impl HttpService for Transport {
                 self.warn_of_retries(request.method(), &error);
             }
             if !retries.wait().await {
-                break io::Error::other(format!("gave up after attempt {attempts}: {error}"));
+                let problem = format!("gave up after attempt {attempts}: {error}");
+                break io::Error::new(ErrorKind::TimedOut, problem);
             }
             tracing::info!(target: TARGET, method = %request.method(), attempts, error, "retrying an S3 request");
         };
@@ -105,11 +116,14 @@ impl Transport {
     async fn attempt(&self, request: HttpRequest) -> Result<HttpResponse, Problem> {
         let is_listing = request.uri().query().is_some_and(|query| query.contains("list-type="));
         let expects_document = is_listing || request.method() == Method::POST;
+        let limit = request.extensions().get::<ResponseBytesMax>().copied();
         let (head, chunks) = self.client.execute(request).await?.into_parts();
+        let bytes_max =
+            limit.filter(|_| head.status.is_success()).map_or(RESPONSE_BYTES_MAX, |it| it.0);
         let (mut chunks, mut body) = (chunks.bytes_stream(), Vec::new());
         while let Some(chunk) = chunks.try_next().await? {
-            if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
-                let problem = format!("the response exceeds {RESPONSE_BYTES_MAX} bytes");
+            if body.len() + chunk.len() > bytes_max {
+                let problem = format!("the response exceeds {bytes_max} bytes");
                 return Err(Problem::Permanent(io::Error::other(problem)));
             }
             body.extend_from_slice(&chunk);
@@ -139,6 +153,11 @@ fn check(status: StatusCode, body: &str, expects_document: bool) -> Result<(), P
         Err(Problem::Transient(format!("status {status}, but the response has no result")))
     } else if code == Some("NoSuchUpload") && status != StatusCode::NOT_FOUND {
         permanent(ErrorKind::NotFound)
+    } else if code == Some("NoSuchBucket") {
+        // The library would report a missing object.
+        permanent(ErrorKind::NotFound)
+    } else if status == StatusCode::NOT_IMPLEMENTED || code == Some("NotImplemented") {
+        permanent(ErrorKind::Unsupported)
     } else if status.is_success() && is_error {
         permanent(ErrorKind::Other)
     } else if expects_document && matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)

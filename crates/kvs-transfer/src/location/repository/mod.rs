@@ -1,0 +1,98 @@
+//! The storage of a continuous backup: a [`directory`], or a [`prefix`] in S3.
+
+mod directory;
+mod prefix;
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use kvs::ReserveGuard;
+use kvs::archive::shipping::{Repository, ShippingError};
+use kvs::env::private;
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message::one_line;
+use tempfile::NamedTempFile;
+
+use super::{Bucket, Location, S3Options};
+use directory::Directory;
+use prefix::Prefix;
+
+/// Returns the current guard for a new file.
+type Reserve = Arc<dyn Fn() -> ReserveGuard + Send + Sync>;
+
+impl Location {
+    /// Returns the continuous backups in this directory, without accessing it. A directory that doesn't exist is empty
+    /// until the first segment creates it, but a missing bucket is an error.
+    ///
+    /// Archives from S3 are downloaded to `staging_dir`, or else to the system's temporary directory. All files leave
+    /// the disk space that `reserve` guards.
+    pub fn repository(
+        &self,
+        s3: &S3Options,
+        reserve: ReserveGuard,
+        staging_dir: Option<PathBuf>,
+    ) -> Result<Repository> {
+        self.repository_with(s3, move || reserve, staging_dir)
+    }
+
+    /// Like [`repository`](Self::repository), but calls `reserve` for each file, because a store's reserve grows with it.
+    pub fn repository_with(
+        &self,
+        s3: &S3Options,
+        reserve: impl Fn() -> ReserveGuard + Send + Sync + 'static,
+        staging_dir: Option<PathBuf>,
+    ) -> Result<Repository> {
+        let reserve = Arc::new(reserve);
+        Ok(Repository::new(match self {
+            Self::Path(root) => Arc::new(Directory::new(root.clone(), reserve)),
+            Self::S3 { bucket, key } => {
+                let client = Bucket::open_for_segments(bucket, s3)?;
+                Arc::new(Prefix::new(client, bucket, key, reserve, staging_dir))
+            }
+            Self::Stdio => {
+                let problem =
+                    "a continuous backup needs a directory or s3://BUCKET/PREFIX, not a pipe";
+                return Err(Failure::Usage(problem.to_owned()));
+            }
+        }))
+    }
+}
+
+/// Converts an error of a continuous backup. Only a location without a backup counts as "not found".
+pub fn shipping_failure(error: ShippingError) -> Failure {
+    match error {
+        ShippingError::Storage { name, cause } => {
+            Failure::input(format!("cannot use {name}"), cause)
+        }
+        ShippingError::Store(error) => error.into(),
+        ShippingError::NoBackup { .. } => Failure::NotFound(error.to_string()),
+        // The proposal may still be committed.
+        ShippingError::Layout(_) => Failure::Incomplete { what: one_line(&error), source: None },
+        _ => Failure::Refused(error.to_string()),
+    }
+}
+
+/// Refuses a name outside the storage. The name of a base's archive is read from a file.
+fn check_name(name: &str) -> io::Result<()> {
+    if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
+        return Err(io::Error::new(ErrorKind::InvalidInput, "the name is outside the backup"));
+    }
+    Ok(())
+}
+
+/// Creates a private file with a unique name, which is deleted on drop.
+fn temporary_file(dir: &Path, prefix: &str) -> io::Result<NamedTempFile<File>> {
+    let create = |path: &Path| private::options(path).write(true).create_new(true).open(path);
+    tempfile::Builder::new().prefix(prefix).rand_bytes(12).make_in(dir, create)
+}
+
+/// Deletes the [temporary files](temporary_file) that a crash has left behind. One that can't be deleted only costs space.
+fn delete_leftovers(dir: &Path, prefix: &str, is_abandoned: impl Fn(&Path) -> bool) {
+    for file in fs::read_dir(dir).into_iter().flatten().map_while(io::Result::ok) {
+        if file.file_name().to_string_lossy().starts_with(prefix) && is_abandoned(&file.path()) {
+            let _ = fs::remove_file(file.path());
+        }
+    }
+}
