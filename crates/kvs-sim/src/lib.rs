@@ -38,6 +38,8 @@
 //! For [backups](backup): nothing is written during a blocking backup, a restore yields exactly what was saved, and a
 //! snapshot under load is one point in time.
 //!
+//! With [log shipping](shipping), a replay to any time and a promoted standby hold the data of that time.
+//!
 //! Most runs end with a [drill](scenario::Drill) on the healed cluster: a cut link, a lost zone, full disks, busy
 //! machines, or a replacing restore. The cluster must keep serving, and hold exactly the saved data after the restore.
 //!
@@ -54,6 +56,7 @@
 //! cargo xtask sim --seed 42           replay one seed
 //! cargo xtask sim --workload NAME     run this workload with every seed
 //! cargo xtask sim --during-any        run all workloads during long operations
+//! cargo xtask sim --shipping          add a continuous backup and a standby
 //! cargo xtask sim --without RULE      expect a violation
 //! ```
 
@@ -81,6 +84,7 @@ mod retry;
 pub mod rules;
 pub mod run;
 pub mod scenario;
+pub mod shipping;
 pub mod workloads;
 pub mod world;
 

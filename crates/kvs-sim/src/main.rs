@@ -10,7 +10,8 @@ use clap::{Parser, ValueEnum};
 use kvs_core::env::{Clock, SystemClock};
 use kvs_sim::operations::Operation;
 use kvs_sim::rules::Rule;
-use kvs_sim::scenario::NODES;
+use kvs_sim::scenario::{NODES, Shipping};
+use kvs_sim::shipping::Progress;
 use kvs_sim::{Run, Scenario, run, workloads};
 
 /// Simulates one cluster per seed, and checks the clients' histories.
@@ -38,12 +39,19 @@ struct Cli {
     /// Run all workloads during two to four long operations, which the seed selects.
     #[arg(long, conflicts_with = "during")]
     during_any: bool,
+    /// Add a continuous backup and a standby, and check replays. With --during-any, some seeds do that anyway.
+    #[arg(long, conflicts_with = "without")]
+    shipping: bool,
     /// Print every operation and the nodes' logs (filtered by `RUST_LOG`).
     #[arg(long)]
     verbose: bool,
 }
 
 impl Cli {
+    fn ships(&self, seed: u64) -> bool {
+        self.shipping || self.during_any && self.without.is_none() && Shipping::is_drawn(seed)
+    }
+
     fn operations(&self, seed: u64) -> Vec<Operation> {
         if self.during_any { Operation::of_seed(seed) } else { self.during.clone() }
     }
@@ -81,6 +89,9 @@ fn main() -> ExitCode {
         } else if !cli.workload.is_empty() {
             let is_named = |name: &&str| cli.workload.iter().any(|named| named == name);
             scenario.workloads = workloads::names().filter(is_named).collect();
+        }
+        if cli.ships(seed) {
+            scenario = scenario.with_shipping();
         }
         let done = run(scenario);
         let took = clock.monotonic().saturating_sub(start);
@@ -133,6 +144,12 @@ fn print_summary(run: &Run, wall_ms: u128) {
     let drill = drill.map_or("no drill".to_owned(), |drill| format!("drill {drill:?}"));
     let snapshots = run.world.backups.snapshots().len();
     println!("  {zones} zones, {snapshots} snapshots, {drill}");
+    if let Some(shipping) = run.scenario.shipping {
+        let Progress { bases, replays, gaps, promotion, .. } = &*run.world.shipping.progress();
+        println!(
+            "  {shipping:?}\n  {bases} bases, {replays} replays, gaps {gaps:?}, {promotion:?}"
+        );
+    }
     for (operation, ms) in run.world.operations.spans() {
         println!("  {operation:?} from {} to {} ms", ms.start, ms.end);
     }
@@ -174,8 +191,9 @@ fn print_violations(run: &Run, cli: &Cli) {
         .filter_map(ValueEnum::to_possible_value)
         .flat_map(|it| [" --during ".to_owned(), it.get_name().to_owned()])
         .collect();
+    let shipping = if cli.ships(seed) { " --shipping" } else { "" };
     println!(
-        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads} --verbose"
+        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping} --verbose"
     );
 }
 

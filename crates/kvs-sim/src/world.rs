@@ -28,6 +28,7 @@ use crate::net::{Links, Noise};
 use crate::operations::Operations;
 use crate::probes::Probes;
 use crate::scenario::Scenario;
+use crate::shipping::ContinuousBackup;
 use crate::workloads::Workloads;
 
 /// A phase of a simulation.
@@ -162,6 +163,8 @@ pub struct World {
     pub orders: Orders,
     /// The backups of the ring.
     pub backups: Backups,
+    /// The continuous backup, which is empty unless the scenario has one.
+    pub shipping: ContinuousBackup,
     pub(crate) probes: Probes,
     ids: Arc<AtomicU64>,
     rare: Arc<AtomicU64>,
@@ -217,6 +220,7 @@ impl World {
             noise: Noise::default(),
             orders: Orders::default(),
             backups: Backups::default(),
+            shipping: ContinuousBackup::default(),
             probes: Probes::default(),
             ids: Arc::default(),
             rare: Arc::default(),

@@ -54,3 +54,10 @@ fn every_pair_of_operations_has_a_pinned_seed() {
         }
     }
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn logs_are_shipped_during_long_operations() {
+    let scenario = Scenario::new(107, Some(3)).during(&[Move, Rebalance, Builds, Restore]);
+    assert_eq!(run(scenario.with_shipping()).violations, []);
+}

@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use kvs_rng::layout::Quorum;
 use kvs_rng::replica::Condition;
 use kvs_sim::rules::Rule;
-use kvs_sim::scenario::{Drill, Fault};
+use kvs_sim::scenario::{Drill, Fault, Shipping};
 use kvs_sim::{Run, Scenario, run};
 
 fn report(run: &Run) -> String {
@@ -425,3 +425,73 @@ fn assert_is_needed(rule: Rule) {
 in_parts!(each_rule_is_needed, Rule, Rule::value_variants().iter().copied(), |rules| {
     rules.into_iter().for_each(assert_is_needed);
 });
+
+/// Runs a scenario with log shipping, and asserts that it was correct and that the standby has refused writes.
+fn ship_correctly(scenario: Scenario) -> Run {
+    let run = run(scenario);
+    assert!(run.violations.is_empty(), "{} --shipping", report(&run));
+    assert!(run.world.shipping.progress().refused_writes > 0);
+    run
+}
+
+/// Returns a short scenario with a standby, in which the storage has an outage and two nodes crash.
+fn short_shipping(shipping: Shipping) -> Scenario {
+    let crashes = [(1_000, 0), (4_000, 1)]
+        .map(|(ms, node)| [(ms, Fault::Kill(node)), (ms + 1_500, Fault::Start(node))]);
+    Scenario {
+        clients: 0,
+        lasts_ms: 8_000,
+        short_logs: true,
+        shipping: Some(Shipping { outage_ms: (2_000, 4_000), has_standby: true, ..shipping }),
+        faults: crashes.concat(),
+        ..Scenario::calm(1).with_shipping()
+    }
+}
+
+#[test]
+fn shipping_restores_any_time_and_feeds_a_standby() {
+    let run = ship_correctly(short_shipping(Shipping::default()));
+    let progress = run.world.shipping.progress();
+    assert!(progress.bases > 1 && progress.replays > 5, "{progress:?}");
+}
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn shipping_recovers_from_a_gap_and_replays_exactly() {
+    let scenario = short_shipping(Shipping { forces_gap: true, ..Shipping::default() });
+    let [first, second] = [scenario.clone(), scenario].map(ship_correctly);
+    assert!(!first.world.shipping.progress().gaps.is_empty());
+    assert_eq!(first.hash, second.hash);
+    assert_eq!(
+        first.world.shipping.progress().promotion,
+        second.world.shipping.progress().promotion
+    );
+}
+
+/// The buckets write without a log until shipping starts. After the join, only former replicas have some entries.
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn shipping_covers_single_replicas() {
+    for starts_under_load in [false, true] {
+        let mut scenario = short_shipping(Shipping { starts_under_load, ..Shipping::default() });
+        scenario.faults.insert(2, (2_600, Fault::Join(3)));
+        let quorum = Quorum { n: 1, w: 1, r: 1 };
+        ship_correctly(Scenario { nodes: 4, late: 1, quorum, ..scenario });
+    }
+}
+
+in_parts!(shipping_is_correct_under_faults, u64, 1..=8, |seeds| {
+    for seed in seeds {
+        ship_correctly(Scenario::new(seed, Some(3)).with_shipping());
+    }
+});
+
+#[test]
+fn shipping_without_causal_stamps_is_detected() {
+    assert_fails_without(Rule::CausalStamps, "is there without the write before it");
+}
+
+#[test]
+fn shipping_without_held_entries_is_detected() {
+    assert_fails_without(Rule::HeldEntries, "the backup has no gap");
+}

@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 use futures_util::TryStreamExt;
 use kvs::Kvs;
 use kvs_core::entity::{EntityName, header};
-use kvs_core::{CallOptions, RecordPlace, Result};
+use kvs_core::{CallOptions, Database, RecordPlace, Result};
 
 use crate::clock::SKEW_MAX_MS;
+use crate::probes::Probed;
 
 /// The entities of all databases and the records, by a readable name.
 pub(crate) struct Contents(BTreeMap<String, Stored>);
 
 /// An entity or a record.
+#[derive(Clone)]
 struct Stored {
     /// The clustering keys and values.
     rows: Vec<(Vec<u8>, Vec<u8>)>,
@@ -56,6 +58,24 @@ impl Contents {
         Ok(Self(all))
     }
 
+    /// Like [`read`](Self::read), but has the contents of files instead of chunks, which a failed upload may leave behind.
+    pub(crate) async fn read_with_files(kvs: &Kvs) -> Probed<Self> {
+        let mut all = Self::read(kvs).await?.filter(|name| !name.contains("kvs/chunk/"));
+        let names: Vec<EntityName> = kvs.entities().all_databases().names("").try_collect().await?;
+        for EntityName { name, .. } in names.into_iter().filter(|it| it.kind == "directory") {
+            let files = Stored { rows: read_files(kvs, &name).await?, expires_at_ms: None };
+            all.0.insert(format!("files {}", name.escape_ascii()), files);
+        }
+        Ok(all)
+    }
+
+    /// Returns the part whose names are selected. A name starts with its type.
+    pub(crate) fn filter(&self, is_selected: impl Fn(&str) -> bool) -> Self {
+        let mut selected = self.0.clone();
+        selected.retain(|name, _| is_selected(name));
+        Self(selected)
+    }
+
     /// Describes how `found` differs from these contents, apart from what has expired by `now_ms`.
     pub(crate) fn differences(&self, found: &Self, now_ms: u64) -> Vec<String> {
         let has_expired =
@@ -75,4 +95,15 @@ impl Contents {
             found.0.iter().filter(|(name, it)| !self.0.contains_key(*name) && !has_expired(it));
         changed.chain(added.map(|(name, _)| format!("{name} was not saved"))).collect()
     }
+}
+
+/// Reads the name and the contents of each file in the directory with the stored name `directory`.
+pub(crate) async fn read_files(kvs: &Kvs, directory: &[u8]) -> Probed<Vec<(Vec<u8>, Vec<u8>)>> {
+    let (database, name) = Database::split(directory);
+    let (files, mut all) = (kvs.database(database).files(name), Vec::new());
+    for file in files.list("").await?.try_collect::<Vec<_>>().await? {
+        let contents = files.read(&file.name).await?.try_concat().await?;
+        all.push((file.name.into_bytes(), contents));
+    }
+    Ok(all)
 }

@@ -15,7 +15,7 @@ use crate::entities::{Answer, SavedEntities};
 use crate::history::Event;
 
 pub(crate) use blocking::Operator;
-pub(crate) use contents::Contents;
+pub(crate) use contents::{Contents, read_files};
 pub use snapshot::Snapshot;
 pub(crate) use snapshot::{Archive, Saved, take_snapshot, take_snapshots};
 

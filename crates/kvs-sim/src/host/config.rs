@@ -73,6 +73,8 @@ pub(super) fn config(
     config.collections = CollectionPace { every: world.scenario.collects_every, rows: 1 };
     if world.scenario.short_logs {
         config.log_limits = SHORT_LOGS;
+    }
+    if world.scenario.short_logs && world.scenario.shipping.is_none_or(|it| it.is_standby) {
         // A short absence is replayed from disk, and a longer one needs a snapshot.
         config.log_retention = 2 << 10;
     }

@@ -86,7 +86,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
         backup::take_snapshots(world, machine, index, &kvs),
         admin_requests::carry_out(world, node, index),
         join(world.probes.run(&process.context, &kvs), world.operations.run(&process.context)),
-        time::keep(world, machine, node),
+        join(time::keep(world, machine, node), world.shipping.run(&process.context)),
     ));
     // The operators never finish.
     select(pin!(process.serve()), operators).await;

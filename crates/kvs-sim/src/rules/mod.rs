@@ -1,7 +1,7 @@
 //! Safety rules that can be disabled. A check fails without any one of them.
 //!
 //! Most rules are disabled in the node's environment: in the [entities](crate::entities), in other nodes' requests, on the
-//! disk, or by interfering with the node's time. Five have a switch, which only builds of the simulation contain. Each rule
+//! disk, or by interfering with the node's time. Seven have a switch, which only builds of the simulation contain. Each rule
 //! has a scenario that shows why it is needed. For some rules, that is the ordinary scenario of the seed.
 
 mod entities;
@@ -73,6 +73,10 @@ pub enum Rule {
     StretchedTimeouts,
     /// A command that reads many rows lets the node's other tasks run.
     YieldingCommands,
+    /// A log entry is never stamped earlier than an entry that it depends on.
+    CausalStamps,
+    /// Log entries stay on disk until they are shipped.
+    HeldEntries,
 }
 
 impl Rule {
@@ -84,6 +88,8 @@ impl Rule {
             Self::LostWatches => Some(Safeguard::LostWatches),
             Self::StretchedTimeouts => Some(Safeguard::StretchedTimeouts),
             Self::YieldingCommands => Some(Safeguard::YieldingCommands),
+            Self::CausalStamps => Some(Safeguard::CausalStamps),
+            Self::HeldEntries => Some(Safeguard::HeldEntries),
             _ => None,
         }
     }

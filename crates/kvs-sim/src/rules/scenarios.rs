@@ -5,46 +5,19 @@
 
 use std::time::Duration;
 
-use kvs_rng::layout::Quorum;
-
 use super::Rule;
 use crate::big_bucket;
 use crate::disk::Room;
 use crate::operations::Operation;
 use crate::random::Draw;
-use crate::scenario::{Drill, Fault, Scenario};
-
-/// Longer than any simulation.
-const NEVER: Duration = Duration::from_secs(86_400);
+use crate::scenario::{Drill, Fault, Scenario, Shipping};
 
 /// Generates the scenario of `seed` in which disabling `rule` may cause a violation.
 pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
     let draw = Draw::new(seed, "rule");
     let at = |ms: u64| ms + draw.below(300);
     let leave = at(1_000);
-    let calm = Scenario {
-        seed,
-        nodes: 3,
-        late: 0,
-        zones: 0,
-        expires: false,
-        quorum: Quorum { n: 3, w: 2, r: 2 },
-        durable: false,
-        clients: 2,
-        read_lease: Duration::ZERO,
-        collects_every: NEVER,
-        lasts_ms: 3_000,
-        once: false,
-        only: None,
-        late_stores: false,
-        short_logs: false,
-        drill: None,
-        workloads: Vec::new(),
-        operations: Vec::new(),
-        limits: None,
-        without: Some(rule),
-        faults: Vec::new(),
-    };
+    let calm = Scenario { without: Some(rule), ..Scenario::calm(seed) };
     // One of four nodes leaves.
     let leaving = Scenario {
         nodes: 4,
@@ -111,6 +84,22 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             limits: Scenario::new(seed, None).limits,
             ..calm
         },
+        // One clock after another jumps ahead, and the other nodes take up to a second to follow.
+        Rule::CausalStamps => {
+            let jump = |step: u8| {
+                (
+                    at(u64::from(step) * 500),
+                    Fault::Clock(usize::from(step % 3), i64::from(step) * 500),
+                )
+            };
+            let (shipping, faults) = (Some(Shipping::default()), (1..5).map(jump).collect());
+            Scenario { clients: 0, shipping, faults, ..calm }
+        }
+        // The logs are trimmed while the storage is unavailable.
+        Rule::HeldEntries => {
+            let shipping = Some(Shipping { outage_ms: (0, calm.lasts_ms), ..Shipping::default() });
+            Scenario { clients: 1, short_logs: true, shipping, ..calm }
+        }
         Rule::LimitsAbort => with_workload("redis-limits", &[]),
         Rule::LostWatches => with_workload("rescoring", &[]),
         Rule::ClosingsWait => with_workload("redis-closings", &[Operation::Move]),

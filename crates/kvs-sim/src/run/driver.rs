@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use turmoil::Sim;
 
+use super::standby::StandbyRing;
 use crate::check::Violation;
 use crate::host;
 use crate::net::address_of;
@@ -32,6 +33,8 @@ pub(super) struct Driver<'a> {
     pub(super) frozen: Vec<usize>,
     /// The violations that didn't end the run.
     pub(super) violations: Vec<Violation>,
+    /// The ring that follows this one's backup.
+    pub(super) standby: Option<Box<StandbyRing<'a>>>,
     synced_ms: u64,
 }
 
@@ -56,7 +59,8 @@ impl Driver<'_> {
         let draw = Draw::new(world.scenario.seed, "driver");
         let (down, frozen, violations) =
             (vec![false; world.scenario.nodes], Vec::new(), Vec::new());
-        Self { sim, world, draw, down, frozen, violations, synced_ms: 0 }
+        let standby = StandbyRing::of(&world);
+        Self { sim, world, draw, down, frozen, violations, standby, synced_ms: 0 }
     }
 
     /// Stops all nodes, and returns the violations so far.
@@ -126,7 +130,7 @@ impl Driver<'_> {
         Ok(())
     }
 
-    fn step(&mut self) -> Result<(), Violation> {
+    pub(super) fn step(&mut self) -> Result<(), Violation> {
         self.world.time.set(self.sim.elapsed());
         if self.world.time.ms() >= self.synced_ms + SYNC_MS {
             self.synced_ms = self.world.time.ms();
@@ -136,6 +140,9 @@ impl Driver<'_> {
         let machines = self.world.machines.iter().zip(&self.down);
         for (machine, _) in machines.filter(|(_, is_down)| !**is_down) {
             machine.disk.cpu().schedule(self.world.time.ms(), &self.draw);
+        }
+        if let Some(standby) = &mut self.standby {
+            standby.step(&self.world)?;
         }
         let step = self.sim.step();
         step.map(drop).map_err(|error| Violation::new("start", None, error.to_string()))

@@ -4,7 +4,9 @@ mod drills;
 mod driver;
 mod expiry;
 mod faults;
+mod replays;
 mod stages;
+mod standby;
 
 use kvs_core::internal::simulated;
 

@@ -3,6 +3,7 @@
 use super::{Driver, expiry};
 use crate::check::{Observed, Violation};
 use crate::probes::Probe;
+use crate::shipping::View;
 use crate::world::{Phase, ROUNDS, World};
 
 /// The timeout for the cluster to form.
@@ -35,6 +36,7 @@ impl Driver<'_> {
             self.probe(Probe::on_keys(expiry::store).at(0), "keys with a TTL are stored")?;
             self.world.machines.iter().for_each(|machine| machine.disk.sync_all());
         }
+        self.start_shipping()?;
         self.inject_faults()?;
         self.recover()?;
         self.transfer_big_bucket()?;
@@ -44,7 +46,13 @@ impl Driver<'_> {
         }
         let observed = Observed::of(&self.world);
         self.world.enter(Phase::Drilling);
-        self.drill()?;
+        self.check_latest_replays(&[View::Current, View::OldestBase])?;
+        self.check_earlier_replays()?;
+        if self.world.scenario.drill.is_some() {
+            self.drill()?;
+            self.check_latest_replays(&[View::Current])?;
+        }
+        self.check_standby()?;
         Ok(observed)
     }
 

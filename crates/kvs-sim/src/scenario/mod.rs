@@ -8,6 +8,7 @@ mod fault;
 mod operations;
 mod operator;
 mod plan;
+mod shipping;
 mod zones;
 
 use std::ops::RangeInclusive;
@@ -26,6 +27,7 @@ use plan::Plan;
 
 pub use drill::Drill;
 pub use fault::Fault;
+pub use shipping::Shipping;
 
 /// The default duration of the phase with clients and faults.
 pub const DURATION_MS: u64 = 16_000;
@@ -37,6 +39,9 @@ pub const NODES: std::ops::RangeInclusive<usize> = 3..=7;
 pub const TRANSACTION_OPS: RangeInclusive<u64> = 1_300..=1_600;
 /// The same for its size in bytes.
 const TRANSACTION_BYTES: RangeInclusive<u64> = 200_000..=250_000;
+
+/// Longer than any simulation.
+const NEVER: Duration = Duration::from_secs(86_400);
 
 /// A cluster configuration and its fault schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,6 +82,8 @@ pub struct Scenario {
     pub workloads: Vec<&'static str>,
     /// The long operations that run during them.
     pub operations: Vec<Operation>,
+    /// The continuous backup, if any.
+    pub shipping: Option<Shipping>,
     /// The lowered limits on a transaction, if any.
     pub limits: Option<Limits>,
     /// The disabled rule, if any.
@@ -158,9 +165,38 @@ impl Scenario {
             drill: Drill::draw(seed, zones),
             workloads: workloads::of_seed(seed),
             operations: Vec::new(),
+            shipping: None,
             limits: Some(limits_of(seed)),
             without: None,
             faults: plan.faults,
+        }
+    }
+
+    /// Returns a short scenario of three nodes, without faults or workloads.
+    pub fn calm(seed: u64) -> Self {
+        Self {
+            seed,
+            nodes: 3,
+            late: 0,
+            zones: 0,
+            expires: false,
+            quorum: Quorum { n: 3, w: 2, r: 2 },
+            durable: false,
+            clients: 2,
+            read_lease: Duration::ZERO,
+            collects_every: NEVER,
+            lasts_ms: 3_000,
+            once: false,
+            only: None,
+            late_stores: false,
+            short_logs: false,
+            drill: None,
+            workloads: Vec::new(),
+            operations: Vec::new(),
+            shipping: None,
+            limits: None,
+            without: None,
+            faults: Vec::new(),
         }
     }
 

@@ -58,7 +58,7 @@ impl Driver<'_> {
     /// An archive may hold the rows of cleared items, which GC deletes at any time. Comparisons must not see them.
     ///
     /// This relies on a backup from snapshots. After a blocking one, GC fails on the nodes that still block writes.
-    fn collect_garbage(&mut self) -> Result<(), Violation> {
+    pub(in crate::run) fn collect_garbage(&mut self) -> Result<(), Violation> {
         self.wait(APPLYING_MS)?;
         let compact = Probe::new(|_, kvs| async move { Ok(kvs.compact().await?) });
         self.probe(compact, "a healthy node can be compacted")

@@ -1,0 +1,182 @@
+//! Replays the [continuous backup](crate::shipping), and checks the results.
+
+use std::sync::Arc;
+
+use kvs::ReserveGuard;
+use kvs::archive::shipping::{RestorePoint, Until};
+use kvs_core::env::{Clock, Pause};
+use kvs_rng::layout::Quorum;
+use parking_lot::Mutex;
+
+use super::Driver;
+use crate::backup::{Archive, Contents};
+use crate::check::Violation;
+use crate::probes::{Probe, Probed, with_retries};
+use crate::scenario::{Fault, Scenario};
+use crate::shipping::{Journal, Progress, View, check_invariants};
+use crate::world::World;
+
+/// The timeout for the backup or the standby to catch up, which may need a new base.
+const CATCHING_UP_MS: u64 = 60_000;
+/// The number of random times to replay.
+const TIMES: usize = 3;
+const REPLAYS: &str = "a backup can be replayed";
+
+/// A ring's contents, and its time after they were read.
+type Snapshot = (Contents, u64);
+
+/// Reads a view of the backup outside simulated time, on this thread.
+fn read_backup<T>(read: impl Future<Output = Probed<T>>) -> Result<T, Violation> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
+    let result =
+        runtime.map_err(Into::into).and_then(|it| it.block_on(Pause::default().over(read)));
+    result.map_err(|error| Violation::new(REPLAYS, None, error.to_string()))
+}
+
+impl Driver<'_> {
+    /// Waits for the first base if the scenario does, and schedules the storage's faults.
+    pub(super) fn start_shipping(&mut self) -> Result<(), Violation> {
+        let Some(shipping) = self.world.scenario.shipping else { return Ok(()) };
+        self.until_backup("shipping starts", |it| shipping.starts_under_load || it.bases > 0)?;
+        let (now, (from, to)) = (self.world.time.ms(), shipping.outage_ms);
+        let faults_ms = now..now + self.world.scenario.lasts_ms;
+        self.world.shipping.store.schedule_faults(faults_ms, now + from..now + to);
+        Ok(())
+    }
+
+    pub(super) fn until_backup(
+        &mut self,
+        check: &'static str,
+        is_done: impl Fn(&Progress) -> bool,
+    ) -> Result<(), Violation> {
+        let backup = self.world.shipping.clone();
+        self.until("no success", CATCHING_UP_MS, |_| is_done(&backup.progress())).map_err(|error| {
+            Violation::new(check, None, format!("{:?}; {}", *backup.progress(), error.what))
+        })
+    }
+
+    /// Compares the idle ring with a replay of each of `views` to the latest time, and looks for gaps.
+    pub(super) fn check_latest_replays(&mut self, views: &[View]) -> Result<(), Violation> {
+        let Some(shipping) = self.world.scenario.shipping else { return Ok(()) };
+        let (expected, backup) = (self.contents()?, self.world.shipping.clone());
+        let now_ms = backup.journal.latest_ms(&self.world);
+        self.until_backup("shipping catches up", |it| {
+            it.shipper.from_ms.is_some() && it.shipper.until_ms >= now_ms && !it.needs_pruning
+        })?;
+        for view in views {
+            let found = self.replay(*view, Until::Latest)?.0.contents()?;
+            let is_logged = |name: &str| !name.starts_with("record ");
+            self.compare("the latest replay equals the ring", &expected, &found, is_logged);
+        }
+        let spans = read_backup(async { Ok(backup.store.view(View::Unpruned).spans().await?) })?;
+        if spans.len() > 1 && !shipping.forces_gap {
+            let what = format!("{:?} between {spans:?}", backup.progress().gaps);
+            self.violations.push(Violation::new("the backup has no gap", None, what));
+        }
+        Ok(())
+    }
+
+    /// Checks the replays to some times at which the clients worked.
+    pub(super) fn check_earlier_replays(&mut self) -> Result<(), Violation> {
+        if self.world.scenario.shipping.is_none() {
+            return Ok(());
+        }
+        let repository = self.world.shipping.store.view(View::Unpruned);
+        let (spans, stamps) = read_backup(async {
+            Ok((repository.spans().await?, Journal::stamps(&repository).await?))
+        })?;
+        let is_covered = |ms: &u64| spans.iter().any(|it| (it.from_ms..=it.until_ms).contains(ms));
+        let mut times = Vec::from_iter(stamps.values().copied().filter(is_covered));
+        times.sort_by_cached_key(|_| self.draw.number());
+        times.truncate(TIMES);
+        times.extend(
+            self.world.shipping.journal.suspect_times(&stamps).into_iter().find(is_covered),
+        );
+        // At the time of a base, the archive must have nothing that is stamped later.
+        times.extend(self.world.shipping.progress().shipper.records_ms);
+        for time_ms in times {
+            let (mut replay, _) = self.replay(View::Unpruned, Until::Time(time_ms))?;
+            replay.probe(self.point_in_time_probe(time_ms)?, "a replay is one point in time")?;
+            self.violations.extend(replay.into_violations());
+        }
+        Ok(())
+    }
+
+    /// Returns a probe for another ring, which must hold this ring's data as of `time_ms`.
+    pub(super) fn point_in_time_probe(&self, time_ms: u64) -> Result<Probe, Violation> {
+        let stamps = read_backup(Journal::stamps(&self.world.shipping.store.view(View::Unpruned)))?;
+        let (journal, home) = (self.world.shipping.journal.clone(), self.world.scenario.home());
+        let probe = Probe::new(move |_, kvs| {
+            let (journal, stamps) = (journal.clone(), stamps.clone());
+            async move {
+                let checked = journal.check(&kvs.database(home), time_ms, &stamps).await;
+                let checked = checked.and(check_invariants(&kvs, home).await);
+                Ok(checked.map_err(|error| format!("at {time_ms}, {error}"))?)
+            }
+        });
+        Ok(probe.at(0))
+    }
+
+    /// Loads a replay into a new ring of one node, whose clock starts at the replayed time.
+    pub(super) fn replay(
+        &self,
+        view: View,
+        until: Until,
+    ) -> Result<(Self, RestorePoint), Violation> {
+        let (archive, point) = read_backup(async {
+            let (repository, archive) = (self.world.shipping.store.view(view), Archive::new()?);
+            let (point, path) = (repository.locate(None, until).await?, archive.path());
+            let report =
+                repository.replay(&point, &path, ReserveGuard::default(), &mut drop).await?;
+            tracing::info!(?view, ?report, "replayed");
+            Ok((archive, point))
+        })?;
+        self.world.shipping.progress().replays += 1;
+        let quorum = Quorum { n: 1, w: 1, r: 1 };
+        let mut ring = Self::new(World::new(Scenario { nodes: 1, quorum, ..Scenario::calm(0) }));
+        let start_ms = ring.world.machines.first().map_or(0, |it| it.clock.now_ms());
+        ring.apply(Fault::Sleep(point.time_ms.saturating_sub(start_ms)));
+        ring.until_healthy()?;
+        let load = Probe::new(move |_, kvs| {
+            let path = archive.path();
+            async move { Ok(kvs.load(path, drop).await.map(drop)?) }
+        });
+        match ring.failure_of(load)? {
+            Some(what) => Err(Violation::new(REPLAYS, None, what)),
+            None => Ok((ring, point)),
+        }
+    }
+
+    /// Reads the idle ring, after garbage collection.
+    pub(super) fn contents(&mut self) -> Result<Snapshot, Violation> {
+        self.collect_garbage()?;
+        let snapshot = Arc::new(Mutex::new(None));
+        let slot = snapshot.clone();
+        let read = Probe::new(move |_, kvs| {
+            let slot = slot.clone();
+            async move {
+                let contents = with_retries(|| Contents::read_with_files(&kvs)).await?;
+                *slot.lock() = Some((contents, kvs.now_ms()));
+                Ok(())
+            }
+        });
+        let failure = self.failure_of(read.at(self.shuffled_nodes().pop().unwrap_or(0)))?;
+        let snapshot = snapshot.lock().take();
+        snapshot.ok_or_else(|| {
+            Violation::new("all data is readable", None, failure.unwrap_or_default())
+        })
+    }
+
+    /// Reports the differences among the entities, files and records whose names are selected.
+    pub(super) fn compare(
+        &mut self,
+        check: &'static str,
+        (expected, expected_ms): &Snapshot,
+        (found, found_ms): &Snapshot,
+        is_selected: impl Fn(&str) -> bool,
+    ) {
+        let (expected, found) = (expected.filter(&is_selected), found.filter(&is_selected));
+        let differences = expected.differences(&found, *expected_ms.max(found_ms));
+        self.violations.extend(differences.into_iter().map(|it| Violation::new(check, None, it)));
+    }
+}

@@ -1,0 +1,95 @@
+//! Drives the standby ring in lockstep with its primary, promotes it, and checks it.
+
+use std::collections::VecDeque;
+
+use kvs::archive::shipping::{Promotion, Until};
+
+use super::Driver;
+use crate::check::Violation;
+use crate::probes::Probe;
+use crate::scenario::Fault;
+use crate::shipping::{REFUSED_KEY, View};
+use crate::world::{Phase, World};
+
+const CHECK: &str = "a promoted standby equals the replay of its time";
+
+/// The standby's machines, and the faults that are still to come.
+pub(super) struct StandbyRing<'a> {
+    driver: Driver<'a>,
+    faults: VecDeque<(u64, Fault)>,
+    /// When the primary's clients started, while they work.
+    start_ms: Option<u64>,
+}
+
+impl StandbyRing<'_> {
+    pub(super) fn of(primary: &World) -> Option<Box<Self>> {
+        let mut world = World::new(primary.scenario.standby()?);
+        world.shipping = primary.shipping.clone();
+        // No clients run in this phase.
+        world.enter(Phase::Drilling);
+        let faults = world.scenario.faults.clone().into();
+        Some(Box::new(Self { driver: Driver::new(world), faults, start_ms: None }))
+    }
+
+    /// Advances by one tick. The standby has faults while the primary has.
+    pub(super) fn step(&mut self, primary: &World) -> Result<(), Violation> {
+        if primary.phase() == Phase::Working {
+            let ms = primary.time.ms() - *self.start_ms.get_or_insert(primary.time.ms());
+            while let Some((_, fault)) = self.faults.pop_front_if(|(at, _)| *at <= ms) {
+                let _span = tracing::info_span!("standby").entered();
+                self.driver.apply(fault);
+            }
+            let promotes_at_ms = primary.scenario.shipping.and_then(|it| it.promotes_at_ms);
+            primary.shipping.progress().wants_promotion = promotes_at_ms.is_some_and(|at| at <= ms);
+        } else if self.start_ms.take().is_some() {
+            self.driver.heal();
+        }
+        tracing::info_span!("standby").in_scope(|| self.driver.step())
+    }
+}
+
+impl Driver<'_> {
+    /// Promotes the standby unless that has happened, and compares it with a replay. The primary no longer runs.
+    pub(super) fn check_standby(&mut self) -> Result<(), Violation> {
+        let Some(mut standby) = self.standby.take().map(|it| it.driver) else { return Ok(()) };
+        let backup = self.world.shipping.clone();
+        let is_early = self.world.scenario.shipping.is_some_and(|it| it.promotes_at_ms.is_some());
+        let shipped_ms = backup.progress().shipper.until_ms.filter(|_| !is_early);
+        standby.until_backup("the standby catches up", |it| it.standby.time_ms >= shipped_ms)?;
+        backup.progress().wants_promotion = true;
+        standby.until_backup("a promotion finishes", |it| it.promotion.is_some())?;
+        standby.until_healthy()?;
+
+        let (promotion, accepted) = {
+            let progress = backup.progress();
+            (progress.promotion, progress.accepted_writes)
+        };
+        if accepted > 0 {
+            let what = format!("it has accepted {accepted}");
+            self.violations.push(Violation::new("a standby refuses writes", None, what));
+        }
+        let Some(Promotion { time_ms, records_ms, .. }) =
+            promotion.filter(|it| it.is_consistent && Some(it.time_ms) >= shipped_ms)
+        else {
+            return Err(Violation::new(CHECK, None, format!("{promotion:?} after {shipped_ms:?}")));
+        };
+        if is_early {
+            standby.probe(self.point_in_time_probe(time_ms)?, CHECK)?;
+        }
+        let (mut replay, point) = self.replay(View::Unpruned, Until::Time(time_ms))?;
+        let has_same_base = records_ms == Some(point.records_ms());
+        let (expected, found) = (replay.contents()?, standby.contents()?);
+        self.compare(CHECK, &expected, &found, |name| {
+            // Each ring has closed the overdue periods, and delivered the pending closings, at its own time.
+            let has_timers = name.starts_with("board ") || name.ends_with("closings");
+            let is_record = name.starts_with("record ");
+            !(name.contains(REFUSED_KEY) || is_early && has_timers || is_record && !has_same_base)
+        });
+        let write = Probe::on_keys(|_, key, kvs| async move {
+            Ok(kvs.increment(format!("promoted/{key}"), 1).await? > 0)
+        });
+        standby.probe(write, "a promoted standby accepts writes")?;
+        self.violations.extend(standby.into_violations());
+        Ok(())
+    }
+}

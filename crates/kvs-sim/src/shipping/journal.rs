@@ -1,0 +1,141 @@
+//! Writes whose times and order are known, to check which of them a replay has.
+//!
+//! One client on each node creates one key after another, so consecutive writes go to different buckets and owners.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use futures_util::TryStreamExt;
+use kvs::Kvs;
+use kvs::archive::shipping::{Change, ChangeFilter, Repository};
+use kvs_core::Outcome;
+use kvs_core::env::Clock;
+use kvs_rng::node::Node;
+use parking_lot::Mutex;
+
+use crate::probes::Probed;
+use crate::workloads::Context;
+use crate::world::{Phase, World};
+
+const PREFIX: &str = "journal/";
+/// The longest pause between two writes, in milliseconds. Half of the writes have none.
+const PAUSE_MS_MAX: u64 = 400;
+/// How far a stamp may be ahead of all clocks. Each round of shipping may add a millisecond.
+const LEAD_MS: u64 = 20;
+
+/// The writes of all clients. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Journal {
+    writes: Arc<Mutex<BTreeMap<u64, Write>>>,
+    /// Each node's view of the ring's time.
+    clocks: Arc<Mutex<BTreeMap<usize, Arc<dyn Clock>>>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Write {
+    /// The same client's last acknowledged write.
+    follows: Option<u64>,
+    /// The slowest clock at the start, or `None` if the write was refused.
+    begun_ms: Option<u64>,
+    /// The fastest clock at the acknowledgement.
+    acknowledged_ms: Option<u64>,
+}
+
+impl fmt::Debug for Journal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.writes.lock().fmt(f)
+    }
+}
+
+fn id_of(key: &[u8]) -> Option<u64> {
+    str::from_utf8(key).ok()?.strip_prefix(PREFIX)?.parse().ok()
+}
+
+impl Journal {
+    /// Runs one node's client until the faults end.
+    pub(super) async fn write(&self, context: &Context, node: &Node) {
+        self.clocks.lock().insert(context.node, node.env().clock.clone());
+        while context.world.phase() == Phase::Forming {
+            context.pause(PAUSE_MS_MAX).await;
+        }
+        let mut follows = None;
+        while context.is_working() {
+            let begun_ms = self.clocks.lock().values().map(|clock| clock.now_ms()).min();
+            let (id, mut write) =
+                (context.world.next_id(), Write { follows, begun_ms, acknowledged_ms: None });
+            self.writes.lock().insert(id, write);
+            let key = context.kvs.register::<u64>(format!("{PREFIX}{id}")).with(context.options());
+            match key.set(&id).await.map_err(|error| error.outcome()) {
+                Ok(()) => {
+                    (follows, write.acknowledged_ms) = (Some(id), self.latest_ms(&context.world));
+                }
+                Err(Outcome::NotApplied) => write.begun_ms = None,
+                Err(Outcome::Unknown) => {}
+            }
+            self.writes.lock().insert(id, write);
+            if context.draw.chance(50) {
+                context.pause(PAUSE_MS_MAX).await;
+            }
+        }
+    }
+
+    /// Returns the latest stamp that a write can have by now. A starting node's wrong clock must not affect stamps.
+    pub(crate) fn latest_ms(&self, world: &World) -> Option<u64> {
+        let fastest = self.clocks.lock().values().map(|clock| clock.now_ms()).max()?;
+        Some(fastest.min(world.confirmable_ms()) + LEAD_MS)
+    }
+
+    /// Returns the time that the backup's list of changes gives for each write.
+    pub(crate) async fn stamps(repository: &Repository) -> Probed<BTreeMap<u64, u64>> {
+        let (times, prefix, mut stamps) = (0..=u64::MAX, Some(PREFIX.into()), BTreeMap::new());
+        let filter = ChangeFilter { cluster: None, times, database: None, prefix, is_exact: false };
+        let mut add = |change: Change| {
+            if let Some(id) = id_of(&change.key) {
+                stamps.entry(id).or_insert(change.time_ms);
+            }
+            ControlFlow::Continue(())
+        };
+        repository.changes(&filter, &mut add).await?;
+        Ok(stamps)
+    }
+
+    /// Returns the times at which the `stamps` suggest that a replay is wrong. Replaying all times would take too long.
+    pub(crate) fn suspect_times(&self, stamps: &BTreeMap<u64, u64>) -> Vec<u64> {
+        let suspect = |(id, write): (&u64, &Write)| {
+            let stamp = *stamps.get(id)?;
+            let is_early = write.begun_ms.is_none_or(|ms| stamp < ms)
+                || write.follows.and_then(|id| stamps.get(&id)) > Some(&stamp);
+            is_early.then_some(stamp).or(write.acknowledged_ms.filter(|ms| *ms < stamp))
+        };
+        self.writes.lock().iter().filter_map(suspect).collect()
+    }
+
+    /// Checks a store that was replayed to `time_ms`.
+    pub(crate) async fn check(
+        &self,
+        kvs: &Kvs,
+        time_ms: u64,
+        stamps: &BTreeMap<u64, u64>,
+    ) -> Probed {
+        let names: Vec<_> = kvs.names(PREFIX).try_collect().await?;
+        let found = BTreeSet::from_iter(names.iter().filter_map(|it| id_of(&it.name)));
+        for (id, write) in self.writes.lock().iter() {
+            let (is_found, stamp) = (found.contains(id), stamps.get(id));
+            let problem = if !is_found && write.acknowledged_ms.is_some_and(|ms| ms <= time_ms) {
+                "was acknowledged before, but is missing"
+            } else if is_found && write.begun_ms.is_none_or(|ms| ms > time_ms) {
+                "is there, but began later or was refused"
+            } else if is_found && write.follows.is_some_and(|id| !found.contains(&id)) {
+                "is there without the write before it"
+            } else if stamp.is_some_and(|ms| (*ms <= time_ms) != is_found) {
+                "disagrees with the list of changes"
+            } else {
+                continue;
+            };
+            return Err(format!("write {id} {problem}: {write:?}, stamped {stamp:?}").into());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,170 @@
+//! A simulated object store, with latency, an outage, and requests whose outcome is unknown.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind, Write};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use kvs::archive::shipping::{LocalFile, Repository, Storage};
+use parking_lot::Mutex;
+use tempfile::NamedTempFile;
+use tokio::time::sleep;
+
+use crate::clock::Time;
+use crate::random::Draw;
+use crate::workloads::Context;
+
+/// The longest latency of a usual request and of a slow one. Another node can take over during a slow one.
+const LATENCY_MS: u64 = 40;
+const SLOW_MS: u64 = 3_000;
+/// The share of the requests that are slow during the faults, and of those that fail.
+const SLOW_PERCENT: u64 = 2;
+const FAILED_PERCENT: u64 = 2;
+/// The share of the creates that then fail, but still arrive.
+const UNKNOWN_PERCENT: u64 = 10;
+
+type Objects = BTreeMap<String, Arc<[u8]>>;
+
+/// The stored objects. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ObjectStore(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    objects: Objects,
+    deleted: Objects,
+    /// The creates in flight, by their time of arrival. They arrive even if their sender has crashed.
+    in_flight: Vec<(u64, String, Arc<[u8]>)>,
+    /// The times in which some requests fail, and in which all do.
+    faults_ms: Range<u64>,
+    outage_ms: Range<u64>,
+}
+
+/// The objects that a check reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum View {
+    /// Those that retention has left.
+    Current,
+    /// The same, with only the oldest base of each chain.
+    OldestBase,
+    /// All that were ever stored.
+    Unpruned,
+}
+
+impl ObjectStore {
+    pub(crate) fn schedule_faults(&self, faults_ms: Range<u64>, outage_ms: Range<u64>) {
+        let mut state = self.0.lock();
+        (state.faults_ms, state.outage_ms) = (faults_ms, outage_ms);
+    }
+
+    /// Returns a node's connection.
+    pub(super) fn connect(&self, context: &Context) -> Arc<dyn Storage> {
+        let link = Some((context.world.time.clone(), context.named("storage").draw));
+        Arc::new(Connection { store: self.clone(), link })
+    }
+
+    /// Returns a copy without latency or faults.
+    pub(crate) fn view(&self, view: View) -> Repository {
+        let (state, mut chains) = (self.0.lock(), BTreeSet::new());
+        let mut objects = state.objects.clone();
+        match view {
+            View::Current => {}
+            View::OldestBase => objects.retain(|name, _| {
+                !name.ends_with(".base") || chains.insert(name.split('-').nth(1).map(String::from))
+            }),
+            View::Unpruned => objects.extend(state.deleted.clone()),
+        }
+        let store = Self(Arc::new(Mutex::new(State { objects, ..State::default() })));
+        Repository::new(Arc::new(Connection { store, link: None }))
+    }
+}
+
+struct Connection {
+    store: ObjectStore,
+    link: Option<(Time, Draw)>,
+}
+
+impl Connection {
+    fn has_fault(&self, percent: u64) -> bool {
+        self.link.as_ref().is_some_and(|(time, draw)| {
+            self.store.0.lock().faults_ms.contains(&time.ms()) && draw.chance(percent)
+        })
+    }
+
+    /// Returns the time at which a request arrives that is sent now.
+    fn send(&self, is_slow: bool) -> io::Result<u64> {
+        let Some((time, draw)) = &self.link else { return Ok(0) };
+        if self.has_fault(FAILED_PERCENT) || self.store.0.lock().outage_ms.contains(&time.ms()) {
+            return Err(io::Error::other("the simulated storage is unavailable"));
+        }
+        let is_slow = is_slow || self.has_fault(SLOW_PERCENT);
+        Ok(time.ms() + draw.between(1, if is_slow { SLOW_MS } else { LATENCY_MS }))
+    }
+
+    /// Runs a request at the time `at_ms`, after the creates that have arrived by then.
+    async fn serve<T>(&self, at_ms: u64, request: impl FnOnce(&mut State) -> T) -> T {
+        if let Some((time, _)) = &self.link {
+            sleep(Duration::from_millis(at_ms.saturating_sub(time.ms()))).await;
+        }
+        let state = &mut *self.store.0.lock();
+        state.in_flight.sort_by_key(|(ms, ..)| *ms);
+        for (_, name, bytes) in state.in_flight.extract_if(.., |(ms, ..)| *ms <= at_ms) {
+            tracing::debug!(at_ms, name, "a create arrives");
+            state.objects.entry(name).or_insert(bytes);
+        }
+        request(state)
+    }
+}
+
+fn path(dir: &str, file: &str) -> String {
+    if dir.is_empty() { file.to_owned() } else { format!("{dir}/{file}") }
+}
+
+#[async_trait]
+impl Storage for Connection {
+    fn describe(&self, name: &str) -> String {
+        path("backups", name)
+    }
+
+    async fn create(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
+        let (is_unknown, bytes) = (self.has_fault(UNKNOWN_PERCENT), Arc::<[u8]>::from(bytes));
+        let at_ms = self.send(is_unknown)?;
+        self.store.0.lock().in_flight.push((at_ms, name.to_owned(), bytes.clone()));
+        if is_unknown {
+            return Err(ErrorKind::ConnectionReset.into());
+        }
+        let stored = self.serve(at_ms, |state| state.objects.get(name).cloned()).await;
+        Ok(stored.is_some_and(|stored| Arc::ptr_eq(&stored, &bytes)))
+    }
+
+    async fn read(&self, name: &str, _bytes_max: u64) -> io::Result<Option<Vec<u8>>> {
+        let read = |state: &mut State| state.objects.get(name).map(|bytes| bytes.to_vec());
+        Ok(self.serve(self.send(false)?, read).await)
+    }
+
+    async fn list(&self, dir: &str, after: &str) -> io::Result<Vec<String>> {
+        let list = |state: &mut State| {
+            // Callers must not rely on the order.
+            let files = state.objects.keys().rev().filter_map(|it| it.strip_prefix(&path(dir, "")));
+            files.filter(|file| !file.contains('/') && *file > after).map(String::from).collect()
+        };
+        Ok(self.serve(self.send(false)?, list).await)
+    }
+
+    async fn delete(&self, dir: &str, files: Vec<String>) -> io::Result<()> {
+        for name in files.iter().map(|file| path(dir, file)) {
+            let delete = |it: &mut State| it.deleted.extend(it.objects.remove_entry(&name));
+            self.serve(self.send(false)?, delete).await;
+        }
+        Ok(())
+    }
+
+    async fn fetch(&self, name: &str) -> io::Result<LocalFile> {
+        let bytes = self.read(name, u64::MAX).await?.ok_or(ErrorKind::NotFound)?;
+        let mut file = NamedTempFile::new()?;
+        file.write_all(&bytes)?;
+        Ok(Box::new(file))
+    }
+}
