@@ -18,6 +18,8 @@ pub enum Unit {
     Entries,
     /// Records.
     Records,
+    /// Anything else, of which only the finished share is shown.
+    Percent,
 }
 
 /// Returns a spinner for work of unknown length. It is drawn under the same conditions as a [`bar`].
@@ -55,6 +57,7 @@ pub fn bar(hidden: bool, label: &'static str, unit: Unit, total: Option<u64>) ->
         (Unit::Rows, None) => "{msg} {spinner} {human_pos} rows",
         (Unit::Entries, _) => "{msg} {wide_bar} {human_pos}/{human_len} entries {eta}",
         (Unit::Records, _) => "{msg} {wide_bar} {human_pos}/{human_len} records {eta}",
+        (Unit::Percent, _) => "{msg} {wide_bar} {percent}% {eta}",
     };
     create(total, template, label)
 }

@@ -30,6 +30,7 @@ mod console_routes;
 #[cfg(target_os = "linux")]
 mod containers;
 mod contention;
+mod continuous_backup;
 mod corruption;
 mod demo;
 mod disk_full;
@@ -60,6 +61,7 @@ mod open_files;
 #[cfg(target_os = "linux")]
 mod packages;
 mod partitions;
+mod point_in_time;
 mod pops;
 mod prizes;
 #[cfg(feature = "search")]
@@ -75,6 +77,7 @@ mod script;
 mod search;
 mod seaweedfs;
 mod sentinel;
+mod standby;
 mod startup;
 #[path = "../support/mod.rs"]
 mod support;

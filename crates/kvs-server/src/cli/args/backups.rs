@@ -34,6 +34,6 @@ pub(crate) struct ListBackupsArgs {
     pub(crate) s3: S3Args,
 }
 
-fn location_parser() -> impl TypedValueParser<Value = Location> {
+pub(super) fn location_parser() -> impl TypedValueParser<Value = Location> {
     PathBufValueParser::new().try_map(Location::parse)
 }

@@ -2,6 +2,8 @@
 
 use clap::Subcommand;
 
+#[cfg(feature = "server")]
+use super::point_in_time::{ChangesArgs, ReplayArgs};
 use super::{ArchiveArgs, ListBackupsArgs, RestoreArgs, SaveArgs};
 
 #[derive(Debug, Subcommand)]
@@ -15,17 +17,35 @@ pub(crate) enum DumpCommand {
     /// to TMPDIR. S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
     Save(SaveArgs),
     /// List the archives in a directory or under an S3 prefix, oldest first
+    ///
+    /// If the location has a continuous backup, the spans of time that it can restore are listed before the archives.
     List(ListBackupsArgs),
-    /// Show a cluster's backup schedule, its last successful backup and its last failure; needs --connect
+    /// Show the state of a cluster's scheduled and continuous backups, or of a standby; needs --connect
     #[cfg(feature = "server")]
     Status,
     /// Verify an archive, and then restore all or part of it
     ///
     /// Restored keys overwrite those with the same names, and other data stays unless you add --replace. An archive from a
     /// pipe or S3 is first copied to TMPDIR. If a restore is interrupted, run it again.
+    ///
+    /// With --until, a continuous backup is first replayed to an archive in TMPDIR, as by `kvs dump replay`.
     Load(RestoreArgs),
+    /// List the flushes in a continuous backup, and the changes to some keys, to find the time to restore
+    ///
+    /// Without --name or --prefix, only flushes are listed. To undo a change, restore to a millisecond before its time.
+    /// Plain records have no log, so their changes are not listed. Needs no store.
+    #[cfg(feature = "server")]
+    Changes(ChangesArgs),
+    /// Write an ordinary archive of any time in a continuous backup; needs no store
+    ///
+    /// The log is replayed onto its base, the last scheduled backup before that time. Plain records have no log, so they
+    /// are as of the base. TMPDIR needs space for the uncompressed base and log.
+    #[cfg(feature = "server")]
+    Replay(ReplayArgs),
     /// Read a whole archive, check it for damage, and show what it holds; needs no store
     Verify(ArchiveArgs),
     /// Make a cluster writable again after an interrupted `kvs dump load --replace`, keeping the partly restored data
     Abort,
+    #[cfg(feature = "server")]
+    Promote(super::promote::PromoteArgs),
 }

@@ -14,6 +14,10 @@ mod index;
 mod leaderboard;
 mod load;
 mod parse;
+#[cfg(feature = "server")]
+pub(crate) mod point_in_time;
+#[cfg(feature = "server")]
+pub(crate) mod promote;
 mod restore;
 #[cfg(feature = "server")]
 pub(crate) mod ring;
@@ -53,6 +57,8 @@ pub(crate) use index::{IndexCommand, SearchArgs};
 pub(crate) use leaderboard::LeaderboardCommand;
 pub(crate) use load::LoadArgs;
 pub(crate) use parse::parse;
+#[cfg(feature = "server")]
+pub(crate) use point_in_time::UntilArg;
 pub(crate) use restore::RestoreArgs;
 pub(crate) use schema::SchemaCommand;
 pub(crate) use sorted::SortedCommand;
@@ -283,6 +289,8 @@ impl Command {
         match self {
             Self::Dump(DumpCommand::Load(args)) => (!args.is_partial())
                 .then_some("it applies to all databases; add --name or --prefix"),
+            #[cfg(feature = "server")]
+            Self::Dump(DumpCommand::Changes(_)) => None,
             Self::Dump(_) | Self::Compact | Self::Top(_) => whole_store,
             #[cfg(feature = "server")]
             Self::Ring(_) | Self::Serve(_) | Self::User(_) => whole_store,
@@ -304,7 +312,9 @@ impl Command {
             #[cfg(feature = "server")]
             Self::Ring(RingCommand::RecoverVoters { .. }) | Self::Serve(_) => Supports::Embedded,
             #[cfg(feature = "server")]
-            Self::Dump(DumpCommand::Status) | Self::Ring(_) | Self::User(_) => Supports::Server,
+            Self::Dump(DumpCommand::Status | DumpCommand::Promote(_))
+            | Self::Ring(_)
+            | Self::User(_) => Supports::Server,
             _ => Supports::Both,
         }
     }

@@ -8,6 +8,15 @@ use super::ArchiveArgs;
 pub(crate) struct RestoreArgs {
     #[command(flatten)]
     pub(crate) archive: ArchiveArgs,
+    /// Restore a continuous backup as of TIME: `latest`, 2026-05-30T19:00:00Z, Unix milliseconds, or @ and Unix
+    /// seconds. LOCATION is then the directory or S3 prefix that the cluster has in --backup-to
+    #[cfg(feature = "server")]
+    #[arg(long, value_name = "TIME")]
+    pub(crate) until: Option<super::UntilArg>,
+    /// The cluster's id from `kvs dump list`, if the location has the backups of several clusters
+    #[cfg(feature = "server")]
+    #[arg(long, value_name = "ID", requires = "until")]
+    pub(crate) cluster: Option<String>,
     /// Restore only this key, in the database of --db. For the search index X, pass search/X
     #[arg(long, conflicts_with = "prefix")]
     pub(crate) name: Option<String>,

@@ -1,4 +1,4 @@
-//! `kvs dump save`, `list` and `status`: making and finding backups.
+//! `kvs dump save` and `list`: making and finding backups.
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
@@ -13,7 +13,7 @@ use kvs_terminal::Alignment::{Left, Right};
 use kvs_terminal::progress::{self, Unit};
 use kvs_terminal::{Output, or_dash};
 use kvs_transfer::location::name::{BackupName, timestamp};
-use kvs_transfer::location::{Entry, LocalArchive, Location, local, until};
+use kvs_transfer::location::{Entry, LocalArchive, Location, S3Options, local, until};
 use serde::Serialize;
 use serde_json::json;
 
@@ -25,12 +25,7 @@ use crate::signals::Signals;
 pub(super) async fn save(args: SaveArgs, target: &Target, out: &mut Output) -> Result {
     let SaveArgs { archive: ArchiveArgs { location, s3 }, online } = args;
     let s3 = s3.options();
-    let is_stdout = location == Location::Stdio;
-    if is_stdout && io::stdout().is_terminal() {
-        return Err(Failure::Usage("stdout is a terminal; redirect it to a file or a pipe".into()));
-    }
-    location.check_object_name()?;
-    location.check_settings(&s3)?;
+    check_destination(&location, &s3)?;
     let kvs = target.open().await?;
     let mut signals = Signals::new()?;
     let mut stop = pin!(async {
@@ -60,19 +55,49 @@ pub(super) async fn save(args: SaveArgs, target: &Target, out: &mut Output) -> R
     };
     drop(bar);
     if !is_in_place {
-        let _spinner = progress::spinner(out.is_json(), "verifying and sending");
-        let verified = until(stop.as_mut(), local::verify(local.path().into())).await;
-        verified.map_err(|source| Failure::input("cannot verify the new archive", source))?;
-        // A pipe or S3 uses no disk space.
-        location.store(local.path(), &s3, ReserveGuard::default(), stop).await?;
+        send(&local, &location, &s3, stop, out.is_json()).await?;
     }
     let rows = rows?;
-    let summary = format!("saved {} rows", HumanCount(rows));
-    if is_stdout {
-        message::note(&summary, out.is_json());
+    report(&location, &format!("saved {} rows", HumanCount(rows)), &json!({ "rows": rows }), out)
+}
+
+/// Checks the location of a new archive, without accessing it.
+pub(super) fn check_destination(location: &Location, s3: &S3Options) -> Result {
+    if *location == Location::Stdio && io::stdout().is_terminal() {
+        return Err(Failure::Usage("stdout is a terminal; redirect it to a file or a pipe".into()));
+    }
+    location.check_object_name()?;
+    location.check_settings(s3)
+}
+
+/// Verifies a new archive, and copies it to a pipe or to S3.
+pub(super) async fn send(
+    local: &LocalArchive,
+    to: &Location,
+    s3: &S3Options,
+    stop: impl Future<Output = ()>,
+    is_json: bool,
+) -> Result {
+    let mut stop = pin!(stop);
+    let _spinner = progress::spinner(is_json, "verifying and sending");
+    let verified = until(stop.as_mut(), local::verify(local.path().into())).await;
+    verified.map_err(|source| Failure::input("cannot verify the new archive", source))?;
+    // A pipe or S3 uses no disk space.
+    to.store(local.path(), s3, ReserveGuard::default(), stop).await
+}
+
+/// Prints the report of a new archive. It goes to stderr if the archive went to stdout.
+pub(super) fn report(
+    archive: &Location,
+    text: &str,
+    json: &impl Serialize,
+    out: &mut Output,
+) -> Result {
+    if *archive == Location::Stdio {
+        text.lines().for_each(|line| message::note(line, out.is_json()));
         return Ok(());
     }
-    out.line(summary, &json!({ "rows": rows }))
+    out.line(text, json)
 }
 
 /// A row of `kvs dump list`. Only scheduled backups have a cluster.
@@ -105,6 +130,8 @@ pub(super) async fn list(args: ListBackupsArgs, out: &mut Output) -> Result {
     let mut archives: Vec<_> = files.into_iter().filter(is_archive).map(describe).collect();
     archives.sort_by(|a, b| (a.time_ms, &a.location).cmp(&(b.time_ms, &b.location)));
 
+    #[cfg(feature = "server")]
+    super::point_in_time::list_spans(&args.location, &args.s3.options(), out).await?;
     let clusters: BTreeSet<_> = archives.iter().filter_map(|it| it.cluster_id.as_ref()).collect();
     if out.is_json() {
         archives.iter().try_for_each(|archive| out.json(archive))?;
@@ -134,58 +161,6 @@ pub(super) async fn list(args: ListBackupsArgs, out: &mut Output) -> Result {
             clusters.len()
         );
         message::note(&note, out.is_json());
-    }
-    Ok(())
-}
-
-/// `kvs dump status`
-#[cfg(feature = "server")]
-pub(super) async fn status(target: &Target, out: &mut Output) -> Result {
-    use std::time::Duration;
-
-    use jiff::SignedDuration;
-    use kvs_frontend::status::backups::{BackupStatus, FailedBackup};
-
-    let server = target.connect.open_one().await?;
-    let status: BackupStatus = serde_json::from_str(&server.backup_status().await?)
-        .map_err(|error| server.strange(false, &error))?;
-    if out.is_json() {
-        return out.json(&status);
-    }
-    let schedule = status.schedule.map(|schedule| {
-        let every = Duration::from_millis(schedule.every_ms);
-        let every = SignedDuration::try_from(every).unwrap_or(SignedDuration::MAX);
-        let keep = schedule.keep.map(|keep| format!(", keeping {keep}")).unwrap_or_default();
-        format!("every {every:#} to {}{keep}", schedule.to)
-    });
-    let good = status.last_good.map(|good| {
-        let (time, size) = (timestamp(good.started_ms), HumanBytes(good.size));
-        format!(
-            "{time} on {}: {} ({size}, {} rows)",
-            good.node,
-            good.location,
-            HumanCount(good.rows)
-        )
-    });
-    let running =
-        status.running.map(|it| format!("since {} on {}", timestamp(it.started_ms), it.node));
-    let describe =
-        |it: FailedBackup| format!("{} on {}: {}", timestamp(it.at_ms), it.node, it.error);
-    let retention = status.retention_failure.map(|it| format!("failed at {}", describe(it)));
-    let failures =
-        (status.failures > 0).then(|| format!("{} since the last good backup", status.failures));
-    for (label, text) in [
-        ("schedule:", schedule.or(Some("none on this node; see --backup-to".to_owned()))),
-        ("last good:", good.or(Some("never".to_owned()))),
-        ("running:", running),
-        ("next:", status.next_ms.map(|ms| timestamp(ms).to_string())),
-        ("last failure:", status.last_failure.map(describe)),
-        ("failures:", failures),
-        ("retention:", retention),
-    ] {
-        if let Some(text) = text {
-            out.plain(format_args!("{label:<14}{text}"))?;
-        }
     }
     Ok(())
 }

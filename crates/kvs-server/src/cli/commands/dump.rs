@@ -3,6 +3,8 @@
 use kvs_frontend::error::Result;
 use kvs_terminal::Output;
 
+#[cfg(feature = "server")]
+use super::point_in_time::{changes, replay};
 use super::{backups, restore};
 use crate::cli::args::DumpCommand;
 use crate::cli::target::Target;
@@ -14,8 +16,14 @@ pub(crate) async fn run(command: DumpCommand, target: &Target, out: &mut Output)
         DumpCommand::Save(args) => backups::save(args, target, out).await,
         DumpCommand::List(args) => backups::list(args, out).await,
         #[cfg(feature = "server")]
-        DumpCommand::Status => backups::status(target, out).await,
+        DumpCommand::Status => super::backup_status::run(target, out).await,
+        #[cfg(feature = "server")]
+        DumpCommand::Promote(args) => super::promote::run(args, target, out).await,
         DumpCommand::Load(args) => restore::load(args, target, out).await,
+        #[cfg(feature = "server")]
+        DumpCommand::Changes(args) => changes::run(args, target.database, out).await,
+        #[cfg(feature = "server")]
+        DumpCommand::Replay(args) => Box::pin(replay::run(args, target, out)).await,
         DumpCommand::Verify(args) => restore::verify(args, out).await,
         DumpCommand::Abort => restore::abort(target, out).await,
     }

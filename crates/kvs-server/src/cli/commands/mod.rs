@@ -1,5 +1,7 @@
 //! The implementations of the subcommands, with a module per command group.
 
+#[cfg(feature = "server")]
+mod backup_status;
 mod backups;
 mod board;
 mod dump;
@@ -15,6 +17,10 @@ mod index_put;
 mod leaderboard;
 mod list;
 mod manual;
+#[cfg(feature = "server")]
+mod point_in_time;
+#[cfg(feature = "server")]
+mod promote;
 mod record;
 mod restore;
 #[cfg(feature = "server")]

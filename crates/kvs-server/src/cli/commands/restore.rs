@@ -1,22 +1,51 @@
 //! `kvs dump load`, `kvs dump verify` and `kvs dump abort`.
 
+use std::io::ErrorKind;
+
 use indicatif::{HumanBytes, HumanCount};
 use jiff::Timestamp;
 use kvs::Kvs;
-use kvs::archive::{self, RestoreOptions, RestoredUsers, Summary};
+use kvs::archive::{self, RestoreOptions, RestoreReport, RestoredUsers, Summary};
 use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message::one_line;
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
-use kvs_transfer::location::LocalArchive;
+use kvs_transfer::location::{LocalArchive, Location};
+use serde::Serialize;
 use serde_json::json;
 
 use crate::cli::args::{ArchiveArgs, RestoreArgs};
 use crate::cli::target::Target;
 use crate::signals::Signals;
 
+/// An archive that is ready to be loaded, and the store for it.
+pub(crate) struct Prepared {
+    pub(super) local: LocalArchive,
+    pub(super) kvs: Kvs,
+    /// The time that `--until` has selected.
+    pub(super) time_ms: Option<u64>,
+}
+
+/// The JSON output of `kvs dump load`.
+#[derive(Serialize)]
+struct Loaded {
+    #[serde(flatten)]
+    report: RestoreReport,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    time_ms: Option<u64>,
+}
+
 pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -> Result {
     let mut signals = Signals::new()?;
-    let (local, kvs) = unless_stopped(&mut signals, Box::pin(prepare(&args, target))).await?;
+    let prepared = async {
+        #[cfg(feature = "server")]
+        if let Some(until) = args.until {
+            return super::point_in_time::replay::prepare_load(&args, until, target, out.is_json())
+                .await;
+        }
+        prepare(&args, target).await
+    };
+    let Prepared { local, kvs, time_ms } = unless_stopped(&mut signals, Box::pin(prepared)).await?;
     let mut options = RestoreOptions::default().replace(args.replace);
     if args.replace_users || args.keep_users {
         options = options.replace_users(args.replace_users);
@@ -55,27 +84,59 @@ pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -
         .as_ref()
         .map(|names| format!("\nleft out, because they are malformed: {names}"));
     let unreadable = unreadable.unwrap_or_default();
-    out.line(format_args!("loaded {} rows{users}{unreadable}", HumanCount(report.rows)), &report)
+    let time = time_ms.map(|ms| format!(", as of {}", precise(ms))).unwrap_or_default();
+    let records = report.records_ms.map(|ms| format!("\n{}", records_note(ms))).unwrap_or_default();
+    let text = format!("loaded {} rows{time}{records}{users}{unreadable}", HumanCount(report.rows));
+    out.line(text, &Loaded { report, time_ms })
 }
 
 /// Fetches the archive, and opens the store.
-async fn prepare(args: &RestoreArgs, target: &Target) -> Result<(LocalArchive, Kvs)> {
-    let local =
-        args.archive.location.fetch(&args.archive.s3.options(), target.reserve_guard()).await?;
+async fn prepare(args: &RestoreArgs, target: &Target) -> Result<Prepared> {
+    let local = fetch(&args.archive, target).await?;
     let explain = |error| local.explain(error);
     if args.replace && !args.delete_current_data {
         let summary = archive::verify(local.path()).await.map_err(explain)?;
-        return Err(Failure::Refused(needs_confirmation(args, target, &summary)));
+        let taken = taken(&summary).map(|time| format!(", taken at {time}")).unwrap_or_default();
+        let records =
+            summary.records_ms.map(|ms| format!("; {}", records_note(ms))).unwrap_or_default();
+        let details = format!("{} rows{taken}{records}", HumanCount(summary.rows));
+        return Err(needs_confirmation(args, target, &details, Some(summary.has_users)));
     }
     if target.connect.is_empty() {
         // Verify first, so that an invalid file does not leave an empty store behind.
         archive::check(local.path()).await.map_err(explain)?;
     }
-    Ok((local, target.open_or_create().await?))
+    Ok(Prepared { local, kvs: target.open_or_create().await?, time_ms: None })
+}
+
+/// Fetches the archive to load. If the location may be a directory of backups, the error says how to restore from one.
+async fn fetch(
+    ArchiveArgs { location, s3 }: &ArchiveArgs,
+    target: &Target,
+) -> Result<LocalArchive> {
+    let advice = match cfg!(feature = "server") {
+        true => ". To restore a continuous backup, add --until TIME or --until latest",
+        false => "",
+    };
+    if matches!(location, Location::Path(path) if path.is_dir()) {
+        return Err(Failure::Refused(format!(
+            "{location} is a directory, not an archive; `kvs dump list {location}` shows its backups{advice}"
+        )));
+    }
+    location.fetch(&s3.options(), target.reserve_guard()).await.map_err(|failure| match &failure {
+        Failure::Usage(problem) => Failure::Usage(format!("{problem}{advice}")),
+        Failure::Input { source, .. }
+            if source.kind() == ErrorKind::NotFound
+                && matches!(location, Location::S3 { key, .. } if !key.ends_with(".zip")) =>
+        {
+            Failure::Refused(one_line(&failure) + advice)
+        }
+        _ => failure,
+    })
 }
 
 /// Runs `work`, which changes no data, until a signal arrives. The signal's default action would leave a fetched archive behind.
-async fn unless_stopped<T>(
+pub(super) async fn unless_stopped<T>(
     signals: &mut Signals,
     work: impl Future<Output = Result<T>>,
 ) -> Result<T> {
@@ -86,8 +147,13 @@ async fn unless_stopped<T>(
     }
 }
 
-/// Says what `--replace` would do.
-fn needs_confirmation(args: &RestoreArgs, target: &Target, summary: &Summary) -> String {
+/// Says what `--replace` would do. `details` describes the backup, and `has_users` is `None` if it hasn't been read.
+pub(super) fn needs_confirmation(
+    args: &RestoreArgs,
+    target: &Target,
+    details: &str,
+    has_users: Option<bool>,
+) -> Failure {
     let database = target.database.unwrap_or_default();
     let deleted = match (&args.name, &args.prefix) {
         (Some(name), _) => format!("the key {name:?} in database {database}"),
@@ -96,24 +162,25 @@ fn needs_confirmation(args: &RestoreArgs, target: &Target, summary: &Summary) ->
         }
         (None, None) => "all data in all databases".to_owned(),
     };
-    let taken = taken(summary).map_or_else(String::new, |time| format!(", taken at {time}"));
     let read_only = match target.connect.is_empty() {
         true => "",
         false => " The cluster refuses writes until the restore has finished.",
     };
     let replaces_users = args.replace_users || !(args.keep_users || args.is_partial());
-    let users = match summary.has_users && replaces_users {
-        true => {
+    let users = match (replaces_users, has_users) {
+        (true, Some(true)) => {
             " The backup's users and passwords replace the current ones, unless you use --keep-users."
         }
-        false => "",
+        (true, None) => {
+            " If the backup has users, they replace the current ones, unless you use --keep-users."
+        }
+        _ => "",
     };
-    format!(
-        "--replace deletes {deleted}, and then loads the backup {} ({} rows{taken}).{users}{read_only} Nothing was changed. To \
+    Failure::Refused(format!(
+        "--replace deletes {deleted}, and then loads the backup {} ({details}).{users}{read_only} Nothing was changed. To \
          continue, add --delete-current-data",
-        args.archive.location,
-        HumanCount(summary.rows)
-    )
+        args.archive.location
+    ))
 }
 
 pub(crate) async fn verify(args: ArchiveArgs, out: &mut Output) -> Result {
@@ -130,6 +197,7 @@ pub(crate) async fn verify(args: ArchiveArgs, out: &mut Output) -> Result {
         format!("{} is intact: {} rows", args.location, HumanCount(summary.rows)),
         format!("taken: {}", taken(&summary).unwrap_or_else(|| "unknown".to_owned())),
     ];
+    lines.extend(summary.records_ms.map(records_note));
     for (database, types) in &summary.entities {
         let types = types.iter().map(|(kind, count)| format!("{kind} {}", HumanCount(*count)));
         lines.push(format!("database {database}: {}", types.collect::<Vec<_>>().join(", ")));
@@ -144,8 +212,22 @@ pub(crate) async fn verify(args: ArchiveArgs, out: &mut Output) -> Result {
 
 /// Formats the time of the backup, if the archive has it.
 fn taken(summary: &Summary) -> Option<String> {
+    if summary.records_ms.is_some() {
+        return summary.taken_ms.map(precise);
+    }
     let seconds = i64::try_from(summary.taken_ms? / 1_000).ok()?;
     Some(Timestamp::from_second(seconds).ok()?.to_string())
+}
+
+/// Formats a time with its milliseconds, in a form that `--until` takes.
+pub(super) fn precise(ms: u64) -> String {
+    let time = i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
+    format!("{:.3}", time.unwrap_or(Timestamp::MAX))
+}
+
+/// Says that the records from a continuous backup are older than its other data.
+pub(super) fn records_note(records_ms: u64) -> String {
+    format!("plain records have no log, and are as of the base: {}", precise(records_ms))
 }
 
 pub(crate) async fn abort(target: &Target, out: &mut Output) -> Result {
