@@ -99,7 +99,7 @@ pub struct Layout {
     /// Each bucket's [`collected`](Self::collected) version. Empty until the first GC.
     collected: Vec<u64>,
     collection: Option<Arc<Collection>>,
-    /// The version in which writes were last blocked, or 0.
+    /// The version in which writes were last blocked or the state of log shipping changed, or 0.
     stopped: u64,
     saver: Option<Arc<Saver>>,
     level: Level,

@@ -40,6 +40,8 @@ impl Layout {
         if *self.shipping != *expected || self.level < Level::V4 {
             return Err(LayoutError::Outdated { of: self.version });
         }
-        Ok(Self { version: self.version + 1, shipping: Arc::new(next.clone()), ..self.clone() })
+        // Replicas refuse the record requests of nodes that don't know the new state.
+        let version = self.version + 1;
+        Ok(Self { version, stopped: version, shipping: Arc::new(next.clone()), ..self.clone() })
     }
 }

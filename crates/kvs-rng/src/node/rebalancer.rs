@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::dispatcher::Dispatcher;
 use super::layouts::LayoutManager;
@@ -39,6 +39,8 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// If a new replica is silent for this long, its buckets leave the joint stage, in which they depend on it.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// How long a leaving member stays while a continuous backup may need its entries.
+const UNSHIPPED_MAX: Duration = Duration::from_secs(30);
 
 /// The background task that drives a rebalance.
 pub(super) struct Rebalancer {
@@ -92,6 +94,10 @@ impl Rebalancer {
             if steps.len() < (moving / BATCH_DIVISOR) as usize && changed.elapsed() < BATCH_DELAY {
                 sleep(PERIOD).await;
                 continue;
+            }
+            let settled = steps.iter().filter(|(_, stage)| *stage == Stage::Settled).count();
+            if settled == moving as usize && layout.leaving().next().is_some() {
+                let _ = timeout(UNSHIPPED_MAX, self.logs.until_shipped()).await;
             }
             changed = Instant::now();
             match self

@@ -293,5 +293,8 @@ impl Kvs {
 }
 
 fn halfway(source: DbaError) -> DbaError {
-    DbaError::Halfway { operation: "load", source: Box::new(source) }
+    match source {
+        DbaError::Standby => source,
+        _ => DbaError::Halfway { operation: "load", source: Box::new(source) },
+    }
 }

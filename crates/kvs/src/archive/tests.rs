@@ -60,7 +60,7 @@ async fn an_inconsistent_manifest_is_refused() {
     let (_, manifest) = valid_part();
     checked(&manifest, &[]).await.unwrap();
     for (place, wrong, why) in [
-        ("/version", json!(4), "version 4"),
+        ("/version", json!(5), "version 5"),
         ("/format", json!("other"), "its format is"),
         ("/groups/0/counts/records", json!(2), "bucket 7 has 1 records"),
         ("/groups/0/counts/entities", json!(1), "bucket 7 has 1 records"),

@@ -50,6 +50,27 @@ fn the_level_keeps_its_bytes() {
     assert!(with_level(100).unwrap_err().to_string().contains("run a newer release"));
 }
 
+/// Flag 2^20 announces the state of log shipping, which follows the level.
+#[test]
+fn the_state_of_log_shipping_keeps_its_bytes_and_needs_level_4() {
+    let off = crate::layout::Shipping::default();
+    let standby = crate::layout::Shipping {
+        chain: 5,
+        is_on: false,
+        standby_writer: Some(7),
+        source: vec![9],
+    };
+    assert!(tiny().with_level(Level::V3).with_shipping(&off, &standby).is_err());
+    let layout = tiny().with_level(Level::V4).with_shipping(&off, &standby).unwrap();
+    assert!(layout.encode().ends_with(&[4, 5, 0, 1, 7, 1, 9]));
+    assert_eq!(Layout::decode(&layout.encode()).unwrap(), layout);
+    assert!(layout.with_shipping(&off, &off).is_err(), "the state has changed");
+    assert_eq!(
+        [None, Some(6), Some(7)].map(|id| layout.check_writer(id).is_ok()),
+        [false, false, true]
+    );
+}
+
 #[test]
 fn the_level_only_rises_and_only_for_the_members_that_were_asked() {
     let of = tiny().version();

@@ -376,6 +376,9 @@ fn split(bytes: &[u8]) -> (u8, &[u8], Option<u64>) {
 fn validate(bytes: &[u8]) -> Result<()> {
     match split(bytes) {
         (VERSION | RECORDS, body, _) => validate_part(body),
+        (FLUSH, ..) if bytes.first().is_some_and(|tag| tag & MAKES_ROOM != 0) => {
+            Err(DbaError::decode(WHAT, "a flush has an unknown flag"))
+        }
         (0 | GROUP, [], _) => Err(DbaError::decode(WHAT, "it is empty")),
         (GROUP | FLUSH, mut rest, _) => {
             while !rest.is_empty() {
@@ -462,6 +465,24 @@ mod tests {
             assert!(read.parts().map(|part| part.0).eq(untagged.parts().map(|part| part.0)));
         }
         assert!(Writes::from_bytes(&[0x82]).is_err() && Writes::from_bytes(&[0x83]).is_err());
+    }
+
+    #[test]
+    fn a_stamp_follows_any_kind_of_writes() {
+        let batch = Batch::new().put("a", "1");
+        let (part, stamp) = ([1, b'e', 1, 1, b'a', 1, 1, b'1'], [0, 0, 0, 0, 0, 0, 1, 2]);
+        for (writes, start, entities) in [
+            (Writes::new(b"e", &batch), &[0x41][..], 1),
+            (Writes::flush_to(&[(Arc::from(*b"e"), batch.clone())]), &[0x43, 8], 1),
+            (Writes::of_records(b"e", &batch), &[0x44], 0),
+        ] {
+            let bytes = [start, &part, &stamp].concat();
+            assert_eq!(writes.unwrap().stamped(Some(258)).as_bytes(), bytes);
+            let read = Writes::from_bytes(&bytes).unwrap();
+            assert_eq!((read.stamp_ms(), read.parts().count()), (Some(258), entities));
+            assert!(read.parts().chain(read.records()).map(|it| it.0).eq([part]));
+            assert!(Writes::from_bytes(&bytes[..8]).is_err());
+        }
     }
 
     #[test]

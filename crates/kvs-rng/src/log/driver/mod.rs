@@ -15,7 +15,7 @@ mod sweep;
 mod trim;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_core::entity::{RowCache, Watches};
@@ -63,6 +63,8 @@ pub(crate) struct Driver {
     pub(crate) rows: StoredRows,
     /// Whether the store syncs each write.
     syncs: bool,
+    /// A standby syncs each entry. It applies a segment only once, so a lost entry would leave a hole in its data.
+    is_standby: AtomicBool,
     pub(crate) participation: Participation,
     pub(crate) space: DiskSpace,
     pub(crate) buckets: Buckets,
@@ -124,6 +126,7 @@ impl Driver {
             id,
             stamps: Stamps::new(env.clock.clone(), ships),
             shipped_ms: AtomicU64::new(0),
+            is_standby: layouts.current().is_some_and(|layout| layout.is_standby()).into(),
             // Start at a random number, so that watch versions from different owners don't collide.
             builds: RecentBuilds::default(),
             watches: Watches::starting_at(env.random.next_u64()),
@@ -150,6 +153,10 @@ impl Driver {
             throttle: Throttle::default(),
             retry_now: Notify::new(),
         })
+    }
+
+    fn is_standby(&self) -> bool {
+        self.is_standby.load(Ordering::Relaxed)
     }
 
     /// Returns how long to wait now for something that gets `timeout` on an idle machine.
@@ -333,6 +340,7 @@ impl Driver {
     pub(crate) fn layout_changed(self: &Arc<Self>) {
         let Some(layout) = self.layouts.current() else { return };
         self.stamps.set_on(layout.shipping().is_on);
+        self.is_standby.store(layout.is_standby(), Ordering::Relaxed);
         for bucket in self.buckets.all() {
             self.renew_voters(&bucket, &layout);
         }

@@ -226,6 +226,12 @@ impl Logs {
         self.driver.retention.limit.store(bytes, Ordering::Relaxed);
     }
 
+    /// Returns that limit, in bytes.
+    #[doc(hidden)]
+    pub fn retention_limit(&self) -> u64 {
+        self.driver.retention.limit()
+    }
+
     /// Returns the size of those entries, in bytes. See [`limit_retention`](Self::limit_retention).
     pub fn retained_bytes(&self) -> u64 {
         self.driver.buckets.all().iter().map(|log| log.lock().retained.bytes()).sum()

@@ -35,8 +35,8 @@ impl Logs {
     /// Adds a copy of `writes` to the log of the bucket of `partition`, so that the backup gets them. `restore` is the restore
     /// that they belong to.
     ///
-    /// A client may send the related commands to other nodes, so stamps are exchanged with all members. Deletions are then stamped
-    /// after the commands that came before them, and other writes before the commands that follow.
+    /// A client may send the related commands to other nodes, so stamps are exchanged with all members. Writes that reclaim space
+    /// are then stamped after the commands before them, and puts no later than the commands that follow.
     #[boxed]
     pub async fn ship_records(
         &self,
@@ -46,8 +46,9 @@ impl Logs {
     ) -> Result<()> {
         let bucket = self.bucket_of(partition).unwrap_or_default();
         let request = Request::Append { restore, copy: Writes::of_records(partition, writes)? };
-        if writes.ops().iter().any(|op| op.value().is_none()) {
+        if writes.makes_room() {
             self.exchange_stamps().await;
+            self.driver.stamps.observe(self.driver.stamps.next() + 1);
         }
         self.call_owner::<()>(bucket, &request).await?;
         if writes.ops().iter().any(|op| op.value().is_some()) {

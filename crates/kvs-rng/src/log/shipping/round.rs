@@ -32,7 +32,9 @@ const WANTED_MAX: usize = 256;
 /// Entries that stay uncommitted for this long need a new owner.
 const OWNERLESS: Duration = Duration::from_millis(500);
 /// A round fails after this long without progress.
-const STALL_MAX: Duration = Duration::from_secs(10);
+const STALL_MAX: Duration = Duration::from_secs(30);
+/// How long a member that is down is waited for, if no other has the next entries.
+const RESTART_MAX: Duration = Duration::from_secs(20);
 
 /// Why a round has failed.
 #[derive(Debug, Error)]
@@ -149,7 +151,7 @@ impl Round {
     /// Asks for the ends of the pending logs, and plans where to fetch their entries.
     async fn poll(&mut self) -> Result<(), RoundError> {
         if self.polls > 0 {
-            sleep(PAUSE).await;
+            sleep((self.progressed.elapsed() / 8).clamp(PAUSE, OWNERLESS)).await;
         }
         let is_stalled = self.polls > 1 && self.progressed.elapsed() >= OWNERLESS;
         if is_stalled {
@@ -213,12 +215,21 @@ impl Round {
         let mut sources = ends.iter().map(|(node, _)| node).chain(&self.members);
         if let Some(node) = sources.find(|node| !lacking.contains(node)) {
             self.plan.entry(*node).or_default().push(bucket);
-        } else if self.logs.live_members().iter().all(|node| lacking.contains(node)) {
+        } else if self.possible_sources().iter().all(|node| lacking.contains(node)) {
             return Err(RoundError::Gap(format!(
                 "no node has the next entries of bucket {bucket} any more"
             )));
         }
         Ok(())
+    }
+
+    /// Returns the members that must all lack an entry before that is a gap.
+    fn possible_sources(&self) -> Vec<NodeId> {
+        match self.logs.driver.layouts.current().filter(|_| self.progressed.elapsed() < RESTART_MAX)
+        {
+            Some(layout) => layout.members().keys().copied().collect(),
+            None => self.logs.live_members(),
+        }
     }
 
     /// Fetches the entries of some of `buckets`. If `node` fails, they are left to the next poll.

@@ -131,7 +131,7 @@ impl Driver {
             {
                 return Ok(Fetched { entries, rest: Rest::Missing });
             }
-            if time_ms > until_ms {
+            if time_ms > until_ms || last >= wanted.upto.into() {
                 return Ok(Fetched { entries, rest: Rest::None });
             }
             last = position.into();

@@ -46,6 +46,7 @@ pub(super) struct Rows {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log::tails::Tail;
     use crate::node::methods::encode;
 
     #[test]

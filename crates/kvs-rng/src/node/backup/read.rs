@@ -245,35 +245,3 @@ fn stored(rows: Vec<(Bytes, Bytes)>) -> impl Iterator<Item = StoredRow> {
 fn plain_key(key: &Key) -> Vec<u8> {
     stored_key::encode(RowKind::Plain, key.partition(), key.clustering())
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::layout::Change;
-    use crate::layout::tests::{node, third_joins};
-    use crate::log::Epoch;
-
-    #[test]
-    fn the_position_covers_all_that_a_majority_may_have_committed() {
-        let layout = third_joins(4).0.apply(&Change::Join(node(2))).unwrap();
-        // The last entry of each replica that replies. A negative number means that the replica may have lost entries.
-        for (answers, expected) in [
-            (&[5_i64, 5, 5][..], Some(5)),
-            (&[4, 6, 5], Some(5)),
-            (&[4, 4, 6], Some(4)),
-            (&[4, 6], Some(6)),
-            (&[6], None),
-            (&[-4, 6], None),
-            (&[-4, 4, 6], Some(6)),
-            (&[-7, -4, 6], Some(7)),
-        ] {
-            let tail = |(number, seq): (u8, &i64)| {
-                let position = Position::new(Epoch::none(), seq.unsigned_abs());
-                (node(number).id, Tail { position, is_in_doubt: *seq < 0 })
-            };
-            let tails: Vec<_> = (0..).zip(answers).map(tail).collect();
-            let found = lowest_complete(&layout, Bucket(0), &tails);
-            assert_eq!(found.map(|position| position.seq), expected, "{answers:?}");
-        }
-    }
-}

@@ -212,3 +212,67 @@ impl Segment {
 fn damaged(problem: impl ToString) -> String {
     format!("is damaged: {}", problem.to_string())
 }
+
+#[cfg(test)]
+mod tests {
+    use kvs_rng::hash::Bucket;
+    use kvs_rng::log::Writes;
+    use kvs_rng::log::shipping::{Offset, ShippedEntry};
+
+    use super::*;
+
+    fn with_checksum(parts: &[&[u8]]) -> Vec<u8> {
+        [&parts.concat()[..], blake3::hash(&parts.concat()).as_bytes()].concat()
+    }
+
+    #[test]
+    fn version_1_stays_readable_and_any_damage_is_found() {
+        let (id, offset) = (
+            SegmentId { cluster: "ab".to_owned(), chain: 2, number: 3 },
+            Offset { epoch: 5, seq: 6 },
+        );
+        let offsets = Offsets([(Bucket(4), offset)].into());
+        let header = Header {
+            id: id.clone(),
+            previous: [7; 32],
+            complete_ms: 9,
+            ends_round: true,
+            offsets: offsets.clone(),
+        };
+        let entry = ShippedEntry { offset, time_ms: 8, writes: Writes::from_bytes(&[3]).ok() };
+        let runs = vec![Run { bucket: Bucket(4), entries: vec![entry] }];
+        // The runs are in one uncompressed block.
+        let deflated = [1, 9, 0, !9, !0, 1, 4, 1, 5, 6, 8, 1, 1, 3];
+        let bytes =
+            with_checksum(&[b"kvslog\x01\x02ab\x02\x03", &[7; 32], &[9, 1, 1, 4, 5, 6], &deflated]);
+        for bytes in [&bytes, &encode(&header, &runs).unwrap().0] {
+            let segment: Segment = decode(bytes).unwrap();
+            assert_eq!((&segment.header, &segment.runs().unwrap()), (&header, &runs));
+        }
+        for at in 0..bytes.len() {
+            let altered = [&bytes[..at], &[!bytes[at]], &bytes[at + 1..]].concat();
+            assert!(decode::<Header>(&altered).is_err() && decode::<Header>(&bytes[..at]).is_err());
+        }
+
+        let (id, hashing) = (BaseId { after: id, time_ms: 9 }, Hashing::default());
+        assert_eq!(id.after.name(), "log/ab/000002-000000000003.segment");
+        assert_eq!(BaseId::parse("ab-000002-000000000003-9.base").as_ref(), Some(&id));
+        let base = Base {
+            id,
+            previous: [7; 32],
+            archive: "z".to_owned(),
+            seal: vec![8],
+            hashing,
+            offsets,
+        };
+        let hashing = postcard::to_stdvec(&hashing).unwrap();
+        let bytes = with_checksum(&[
+            b"kvslog\x01\x02ab\x02\x03\x09",
+            &[7; 32],
+            b"\x01z\x01\x08",
+            &hashing,
+            &[1, 4, 5, 6],
+        ]);
+        assert_eq!(decode::<Base>(&bytes).unwrap().header, base);
+    }
+}

@@ -79,7 +79,7 @@ impl Repository {
         };
         let mut rows = Rows { sorter: Sorter::keeping_last(), flushes: BTreeMap::new() };
 
-        let (file, archive) = self.archive(&base).await?;
+        let (file, (archive, ())) = self.archive(&base, ()).await?;
         let (mut pages, mut count) = (archive.all_pages(|_| {}), 0);
         while let Some(page) = pages.try_next().await? {
             count += page.len() as u64;

@@ -17,10 +17,10 @@ use super::error::{Result, ShippingError, time};
 use super::format::{self, BASES, BYTES_MAX, Base, BaseId, Object, Segment, SegmentId, short_id};
 use super::storage::{LocalFile, Storage};
 use crate::archive::ArchiveError;
-use crate::archive::read::{ArchiveReader, seal};
+use crate::archive::read::{ArchiveReader, Visitor, seal};
 
 /// The time limit for reading or writing a segment, and for a listing.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) const MISSING: &str = "is missing";
 
@@ -225,7 +225,11 @@ impl Repository {
     }
 
     /// Fetches and verifies the archive of a base. The file must be kept while the reader is used.
-    pub(super) async fn archive(&self, base: &Base) -> Result<(LocalFile, ArchiveReader)> {
+    pub(super) async fn archive<V: Visitor>(
+        &self,
+        base: &Base,
+        visitor: V,
+    ) -> Result<(LocalFile, (ArchiveReader, V))> {
         let name = &base.archive;
         let failed = |cause: io::Error| match cause.kind() {
             ErrorKind::NotFound => self.unusable(name, MISSING),
@@ -235,11 +239,11 @@ impl Repository {
         if seal_of((*file).as_ref()).await.map_err(failed)? != base.seal {
             return Err(self.unusable(name, "is truncated, or is another archive"));
         }
-        match ArchiveReader::open((*file).as_ref(), ()).await {
+        match ArchiveReader::open((*file).as_ref(), visitor).await {
             Err(crate::Error::Archive(ArchiveError::Refused { problem, .. })) => {
                 Err(self.unusable(name, format!("is damaged: {problem}")))
             }
-            opened => Ok((file, opened?.0)),
+            opened => Ok((file, opened?)),
         }
     }
 

@@ -7,6 +7,21 @@ use super::format::{BASES, SegmentId};
 use super::shipper::Shipper;
 
 impl Shipper {
+    /// Returns the names of the archives of this cluster's intact bases.
+    #[boxed]
+    pub async fn base_archives(&self) -> Result<Vec<String>> {
+        let (repository, current) = (self.repository()?, SegmentId::start_of(&self.task.ring()?.1));
+        let mut archives = Vec::new();
+        for id in repository.bases(Some(&current.cluster)).await? {
+            match repository.base(&id).await {
+                Ok(base) => archives.push(base.archive),
+                Err(ShippingError::Unusable { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(archives)
+    }
+
     /// Deletes this cluster's bases whose archives are gone, and then the segments that follow no remaining base. Call it after
     /// deleting archives.
     #[boxed]
@@ -19,6 +34,8 @@ impl Shipper {
         for id in bases {
             match repository.base(&id).await {
                 Ok(base) if archives.contains(&base.archive) => kept.push(id.after),
+                // A base that can't be read goes once it is the oldest.
+                Err(ShippingError::Unusable { .. }) if !kept.is_empty() => kept.push(id.after),
                 Ok(_) | Err(ShippingError::Unusable { .. }) => obsolete.push(id.file()),
                 Err(error) => return Err(error),
             }
@@ -29,14 +46,17 @@ impl Shipper {
             .await
             .map_err(|cause| repository.failed(BASES, cause))?;
 
-        let mut segments =
-            repository.segments_after(&SegmentId { chain: 0, ..current.clone() }).await?;
+        // Listing the segments of many days may take minutes, so the caller sets the time limit.
+        let dir = current.dir();
+        let files =
+            repository.0.list(&dir, "").await.map_err(|cause| repository.failed(&dir, cause))?;
+        let mut segments = Vec::from_iter(files.iter().filter_map(|file| current.sibling(file)));
         segments.retain(|segment| match kept.iter().find(|base| base.is_in_chain_of(segment)) {
             Some(oldest) => segment < oldest,
             // The first base of the current chain may be in progress.
             None => segment.chain < current.chain,
         });
-        let (dir, files) = (current.dir(), segments.iter().map(SegmentId::file).collect());
+        let files = segments.iter().map(SegmentId::file).collect();
         repository.0.delete(&dir, files).await.map_err(|cause| repository.failed(&dir, cause))
     }
 }

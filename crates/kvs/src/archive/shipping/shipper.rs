@@ -4,8 +4,6 @@
 //! two shippers can't fork a chain. Commands never wait for the shipper: if it falls too far behind, the nodes drop its entries, and
 //! it starts a new chain.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_core::env::blocking;
@@ -46,7 +44,7 @@ pub struct ShippingStatus {
     pub error: Option<String>,
     /// The last gap since the ring started.
     pub gap: Option<Gap>,
-    /// The last stored segment.
+    /// The last stored segment. Its number is 0 in a chain that has just begun.
     last: SegmentId,
 }
 
@@ -77,19 +75,12 @@ pub struct Shipper {
     pub(super) task: Singleton<ShippingStatus>,
     repository: Option<Repository>,
     started: Instant,
-    /// The chain that this node has begun, until it has stored a segment.
-    empty_chain: Arc<AtomicU64>,
 }
 
 impl Shipper {
     /// Creates the node's only shipper. Without a repository, it observes the other nodes.
     pub fn new(kvs: &Kvs, repository: Option<Repository>) -> Self {
-        Self {
-            task: Singleton::new(kvs),
-            repository,
-            started: Instant::now(),
-            empty_chain: Arc::default(),
-        }
+        Self { task: Singleton::new(kvs), repository, started: Instant::now() }
     }
 
     /// Ships whenever no other node does, unless the ring is a standby. Returns only in an embedded store.
@@ -135,9 +126,10 @@ impl Shipper {
     /// Returns whether the ring's chain has segments, so that a [base can be saved](Self::save_base).
     pub fn has_chain(&self) -> bool {
         let last = self.task.status().last;
-        self.task.ring().is_ok_and(|(_, it)| {
-            it.shipping().is_on && SegmentId::start_of(&it).is_in_chain_of(&last)
-        })
+        last.number > 0
+            && self.task.ring().is_ok_and(|(_, it)| {
+                it.shipping().is_on && SegmentId::start_of(&it).is_in_chain_of(&last)
+            })
     }
 
     /// Returns whether the chain has no base yet.
@@ -178,11 +170,12 @@ impl Shipper {
         let (node, layout) = self.task.ring()?;
         let (state, start) = (layout.shipping(), SegmentId::start_of(&layout));
         if !state.is_on {
-            return self.begin_chain(state, None).await;
+            let gap = (state.chain > 0).then(|| "log shipping was switched off".to_owned());
+            return self.begin_chain(state, gap).await;
         }
         let mut last = match self.last_segment(&start).await {
             Ok(Some(segment)) => (segment.header, segment.checksum),
-            Ok(None) if self.empty_chain.load(Ordering::Relaxed) == start.chain => {
+            Ok(None) if self.task.status().last == start => {
                 (Header { id: start, ..Header::default() }, Checksum::default())
             }
             Ok(None) => {
@@ -257,7 +250,6 @@ impl Shipper {
         if !self.repository()?.create(&header.id.name(), bytes).await? {
             return Ok(None);
         }
-        self.empty_chain.store(0, Ordering::Relaxed);
         self.task.update(|it| {
             (it.last, it.until_ms, it.error) = (header.id.clone(), Some(header.complete_ms), None)
         });
@@ -270,8 +262,11 @@ impl Shipper {
             return Err(kvs_core::DbaError::Standby.into());
         }
         let next = Shipping { chain: state.chain + 1, is_on: true, ..state.clone() };
-        self.empty_chain.store(next.chain, Ordering::Relaxed);
-        self.task.ring()?.0.set_shipping(state.clone(), next).await?;
+        let (node, layout) = self.task.ring()?;
+        self.task.update(|status| {
+            status.last = SegmentId { chain: next.chain, ..SegmentId::start_of(&layout) }
+        });
+        node.set_shipping(state.clone(), next).await?;
         self.task.update(|status| (status.from_ms, status.records_ms) = (None, None));
         if let Some(reason) = gap {
             tracing::error!(%reason, "the continuous backup has a gap, and starts again from a new base");

@@ -3,6 +3,7 @@
 //! The active node sends heartbeats, and another takes over when they stop. This needs no write, so it also works on a standby and
 //! during a restore. Two nodes can be active for a while, so the task must be safe to run twice.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
-use super::error::{Result, refused};
+use super::error::{Result, ShippingError, refused};
 use crate::internal::{Service, peers};
 use crate::kvs::Kvs;
 
@@ -142,6 +143,7 @@ impl<S: Status> Singleton<S> {
         let mut failing_since = Instant::now();
         loop {
             let Err(error) = attempt().await else { continue };
+            let has_hung = matches!(&error, ShippingError::Storage { cause, .. } if cause.kind() == ErrorKind::TimedOut);
             let error = error.to_string();
             let before = self.update(|status| status.error().replace(error.clone()));
             if before.as_ref() != Some(&error) {
@@ -151,7 +153,7 @@ impl<S: Status> Singleton<S> {
                 failing_since = Instant::now();
             }
             sleep((failing_since.elapsed() / 4).clamp(PERIOD, PAUSE_MAX)).await;
-            if failing_since.elapsed() >= FAILING_MAX {
+            if has_hung || failing_since.elapsed() >= FAILING_MAX {
                 return;
             }
         }

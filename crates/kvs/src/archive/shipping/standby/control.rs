@@ -4,7 +4,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use kvs_core::Database;
+use kvs_core::{Database, RowKind};
 use kvs_macros::boxed;
 use kvs_rng::layout::Shipping;
 use tokio::time::{Instant, sleep, timeout};
@@ -23,6 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const START_MAX: Duration = Duration::from_secs(30);
 /// How long a promotion may take to find its time in the backup.
 const LOCATE_MAX: Duration = Duration::from_secs(10);
+/// How long a forced promotion waits for the round that is being applied.
+const ROUND_MAX: Duration = Duration::from_secs(6);
 /// How long one call waits for a promotion.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -75,7 +77,12 @@ impl Standby {
             .all_databases()
             .names("")
             .try_filter(|it| ready(!Database::split(&it.name).1.is_empty()));
-        if names.try_next().await?.is_some() || kvs.keys(b"").try_next().await?.is_some() {
+        let has_records = match layout.members().len() {
+            // The first node may have no read quorum yet.
+            1 => node.store().raw().holds(RowKind::Replica).await?,
+            _ => kvs.keys(b"").try_next().await?.is_some(),
+        };
+        if has_records || names.try_next().await?.is_some() {
             return Ok(false);
         }
         let state = layout.shipping().clone();
@@ -153,15 +160,16 @@ impl Standby {
     /// Like [`promote`](Self::promote), but applies nothing more, so it doesn't need the backup.
     #[boxed]
     pub async fn force_promotion(&self) -> Result<Option<Promotion>> {
-        if let (Some(writer), source) = self.task.source()? {
+        if let (Some(writer), _) = self.task.source()? {
             self.task
                 .change(writer, Some(writer + 1), |source| source.promote_at_ms = Some(0))
                 .await?;
             // If the follower can, it finishes the round that it has begun.
-            self.outcome().await?;
-            let reached = Writer::new(&self.task, writer + 1, source.load)?.checkpoint().await?;
-            let finished =
-                self.task.finish(writer + 1, reached.time_ms, reached.index == DONE).await;
+            let _ = timeout(ROUND_MAX, self.until_writer(|now| now.is_none())).await;
+        }
+        if let (Some(writer), source) = self.task.source()? {
+            let reached = Writer::new(&self.task, writer, source.load)?.checkpoint().await?;
+            let finished = self.task.finish(writer, reached.time_ms, reached.index == DONE).await;
             if self.outcome().await?.is_none() {
                 finished?;
             }
@@ -190,19 +198,22 @@ impl Standby {
         let until = until.or(config.delay.is_zero().then_some(Until::Latest)).ok_or_else(|| {
             refused("this standby has a delay; choose `--until latest` to catch up, or `--until TIME` to stop before a mistake")
         })?;
+        let cluster =
+            source.base.as_ref().map(|base| &base.after.cluster).or(config.cluster.as_ref());
+        let known = self.task.status().last;
+        let located =
+            config.repository.locate_from(cluster.map(String::as_str), until, Some(&known));
+        let located = timeout(LOCATE_MAX, located).await;
+        // The follower is still running, so this check comes last.
         let reached = Writer::new(&self.task, writer, source.load)?.checkpoint().await?.time_ms;
+        let reached = reached.max(source.base.as_ref().map_or(0, |base| base.time_ms));
         if matches!(until, Until::Time(ms) if ms < reached) {
             return Err(refused(format!(
                 "the standby has already reached {}; restore an earlier time with `kvs dump load --until`",
                 time(reached)
             )));
         }
-        let cluster =
-            source.base.as_ref().map(|base| &base.after.cluster).or(config.cluster.as_ref());
-        let known = self.task.status().last;
-        let located =
-            config.repository.locate_from(cluster.map(String::as_str), until, Some(&known));
-        match timeout(LOCATE_MAX, located).await {
+        match located {
             Ok(Ok(point)) => Ok(point.time_ms),
             Ok(Err(error)) => Err(refused(format!("{error}; {FORCE}"))),
             Err(_elapsed) => Err(refused(format!(

@@ -10,7 +10,7 @@ use kvs_rng::log::shipping::{Applied, Offsets};
 use tokio::time::{Instant, sleep};
 
 use super::state::{Source, StandbyConfig, StandbyPhase, StandbyStatus};
-use super::writer::{DONE, Writer};
+use super::writer::{BaseUsers, DONE, Writer};
 use crate::archive::shipping::entries::Cut;
 use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::{BaseId, Checksum, Segment, SegmentId};
@@ -111,6 +111,14 @@ impl Follower<'_> {
         if !self.is_promotable(reached)
             && (reached.load != self.writer.load || reached.segment == 0)
         {
+            let (me, writer) = (Some(self.task.ring()?.0.id()), self.writer.id);
+            if self.task.source()?.1.loader != me {
+                // A load deletes the chunks that its base lacks, so an earlier one must not continue.
+                return self
+                    .task
+                    .change(writer, Some(writer + 1), |source| source.loader = me)
+                    .await;
+            }
             reached = self.load(base).await?;
         }
         tokio::select! {
@@ -125,12 +133,15 @@ impl Follower<'_> {
     }
 
     async fn load(&self, id: &BaseId) -> Result<Applied> {
-        let (_file, archive) = self.repository.archive(&self.repository.base(id).await?).await?;
+        let base = self.repository.base(id).await?;
+        let (_file, (archive, users)) =
+            self.repository.archive(&base, BaseUsers::default()).await?;
         self.task
             .update(|it| (it.phase, it.time_ms, it.error) = (StandbyPhase::Loading, None, None));
-        self.writer.load(archive).await?;
+        self.writer.load(archive, users).await?;
         self.records_loaded(id).await?;
-        self.writer.set_checkpoint(id.after.number, DONE, id.time_ms).await
+        // The segments may have more entries up to the base's time.
+        self.writer.set_checkpoint(id.after.number, DONE, id.time_ms.saturating_sub(1)).await
     }
 
     async fn records_loaded(&self, base: &BaseId) -> Result<()> {
@@ -268,7 +279,8 @@ impl Follower<'_> {
     }
 
     async fn update_records(&self, id: &BaseId) -> Result<()> {
-        let (_file, archive) = self.repository.archive(&self.repository.base(id).await?).await?;
+        let (_file, (archive, ())) =
+            self.repository.archive(&self.repository.base(id).await?, ()).await?;
         self.writer.load_records(archive).await?;
         self.records_loaded(id).await
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kvs_core::DbaError;
+use kvs_rng::identity::NodeId;
 use kvs_rng::layout::Shipping;
 use serde::{Deserialize, Serialize};
 
@@ -80,7 +81,7 @@ impl Status for StandbyStatus {
 pub struct Promotion {
     /// The primary's time that the entities and files had reached, or 0 if no base was loaded.
     pub time_ms: u64,
-    /// The time of the records.
+    /// The time of the records. Some are newer if they were being updated from the next base.
     pub records_ms: Option<u64>,
     /// `false` if the promotion was forced while only some buckets had reached that time.
     pub is_consistent: bool,
@@ -93,6 +94,8 @@ pub(super) struct Source {
     /// The base that the standby has started from, and how often it has started.
     pub(super) base: Option<BaseId>,
     pub(super) load: u64,
+    /// The node that may load the base.
+    pub(super) loader: Option<NodeId>,
     pub(super) records_ms: Option<u64>,
     /// The time that a promotion advances to.
     pub(super) promote_at_ms: Option<u64>,

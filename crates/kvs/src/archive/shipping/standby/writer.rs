@@ -5,11 +5,10 @@
 //! there before any bucket gets it, and a round once all buckets have it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use kvs_core::format::envelope::Envelope;
-use kvs_core::{Batch, DbaError, Key, RowKind};
+use kvs_core::{Batch, DbaError, Key, RowKind, StoredRow};
 use kvs_macros::boxed;
 use kvs_rng::hash::{Bucket, Hashing};
 use kvs_rng::log::Writes;
@@ -19,7 +18,7 @@ use kvs_rng::node::Node;
 use super::records::{RecordSync, write_records};
 use super::state::StandbyStatus;
 use crate::archive::cluster::ring_key;
-use crate::archive::read::ArchiveReader;
+use crate::archive::read::{ArchiveReader, Visitor};
 use crate::archive::shipping::entries::{Cut, for_each_chunk};
 use crate::archive::shipping::error::Result;
 use crate::archive::shipping::format::SEGMENT_BYTES;
@@ -41,6 +40,25 @@ pub(super) struct Writer<'a> {
     pub(super) hashing: Hashing,
     pub(super) id: u64,
     pub(super) load: u64,
+}
+
+/// The row of a base that has the users, if it has any.
+#[derive(Default)]
+pub(super) struct BaseUsers(Vec<Writes>);
+
+impl Visitor for BaseUsers {
+    fn visit(&mut self, row: &StoredRow) -> kvs_core::Result<()> {
+        if let (RowKind::Entity, key) = ring_key(&row.key)?
+            && key.partition() == USERS
+            && key.clustering().is_empty()
+        {
+            self.0.push(Writes::new(
+                USERS,
+                &Batch::new().put([], Envelope::decode(&row.value)?.payload),
+            )?);
+        }
+        Ok(())
+    }
 }
 
 /// The next steps of each bucket, each with its size.
@@ -138,8 +156,8 @@ impl<'a> Writer<'a> {
 
     /// Replaces all data with that of a base.
     #[boxed]
-    pub(super) async fn load(&self, archive: ArchiveReader) -> Result<()> {
-        self.clear().await?;
+    pub(super) async fn load(&self, archive: ArchiveReader, users: BaseUsers) -> Result<()> {
+        self.clear(users).await?;
         let (mut pages, mut records) =
             (archive.all_pages(|_| {}), RecordSync::new(self.kvs, self.id, self.hashing, true));
         let (mut steps, mut position) =
@@ -190,18 +208,17 @@ impl<'a> Writer<'a> {
         records.finish().await
     }
 
-    /// Flushes the buckets that were used. The users stay, or the ring would be open to anyone until the base's are loaded.
-    async fn clear(&self) -> Result<()> {
-        let users = self.kvs.entities().all_databases().rows_of(USERS).try_concat().await?;
-        let users =
-            users.into_iter().fold(Batch::new(), |batch, (row, value)| batch.put(row, value));
-        let users = Writes::group(&[(Arc::from(USERS), users)])?;
+    /// Flushes the buckets that were used. The users are replaced in the same step, so the ring never has data without them.
+    async fn clear(&self, BaseUsers(users): BaseUsers) -> Result<()> {
+        let of_users = self.hashing.bucket(USERS);
         let flush = |bucket| Step {
             position: Applied { load: self.load, ..Applied::default() },
             is_flush: true,
-            writes: Vec::from_iter((bucket == self.hashing.bucket(USERS)).then(|| users.clone())),
+            writes: if bucket == of_users { users.clone() } else { Vec::new() },
         };
-        self.step(Bucket(0), flush(Bucket(0))).await?;
+        for bucket in [Bucket(0), of_users] {
+            self.step(bucket, flush(bucket)).await?;
+        }
         let (store, mut steps, mut from) = (self.node.entities(), Steps::default(), 1);
         while let Some((bucket, _)) = store.cluster().part(from).await? {
             steps.by_bucket.insert(Bucket(bucket), vec![(0, flush(Bucket(bucket)))]);
