@@ -29,5 +29,7 @@ mod records;
 mod restores;
 #[cfg(feature = "cluster")]
 mod services;
+#[cfg(feature = "cluster")]
+mod shipping;
 mod timelines;
 mod values;

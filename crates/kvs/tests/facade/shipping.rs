@@ -1,0 +1,241 @@
+//! Log shipping, with a storage that fails at chosen points.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::TryStreamExt;
+use kvs::archive::shipping::{
+    LocalFile, Repository, Shipper, Standby, StandbyConfig, Storage, Until,
+};
+use kvs::{DbaError, Kvs, Raw};
+use kvs_core::env::Background;
+use kvs_testkit::until;
+use parking_lot::Mutex;
+use tempfile::TempDir;
+
+use crate::nodes::{cluster, start_node};
+
+/// Segments in memory, and archives in a directory.
+struct Objects {
+    dir: TempDir,
+    objects: Mutex<BTreeMap<String, Vec<u8>>>,
+    /// The number of objects that can still be created.
+    capacity: AtomicUsize,
+}
+
+#[async_trait]
+impl Storage for Objects {
+    fn describe(&self, name: &str) -> String {
+        name.to_owned()
+    }
+
+    async fn create(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
+        self.capacity
+            .fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1))
+            .or(Err(io::ErrorKind::StorageFull))?;
+        assert!(self.objects.lock().insert(name.to_owned(), bytes).is_none());
+        Ok(true)
+    }
+
+    async fn read(&self, name: &str, _: u64) -> io::Result<Option<Vec<u8>>> {
+        Ok(self.objects.lock().get(name).cloned())
+    }
+
+    async fn list(&self, dir: &str, after: &str) -> io::Result<Vec<String>> {
+        let objects = self.objects.lock();
+        let files = objects.keys().filter_map(|name| name.strip_prefix(dir)?.strip_prefix('/'));
+        Ok(files.filter(|file| *file > after).map(str::to_owned).collect())
+    }
+
+    async fn delete(&self, _: &str, _: Vec<String>) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    async fn fetch(&self, name: &str) -> io::Result<LocalFile> {
+        Ok(Box::new(self.dir.path().join(name)))
+    }
+}
+
+/// One node that ships its logs.
+struct Primary {
+    kvs: Kvs,
+    shipper: Shipper,
+    repository: Repository,
+    _task: Background,
+    storage: Arc<Objects>,
+}
+
+impl Primary {
+    async fn start() -> Self {
+        let storage = Arc::new(Objects {
+            dir: TempDir::new().unwrap(),
+            objects: Mutex::default(),
+            capacity: usize::MAX.into(),
+        });
+        let (kvs, repository) =
+            (start_node(storage.dir.path()).await, Repository::new(storage.clone()));
+        // This write bypasses the log.
+        kvs.increment("bank", 100).await.unwrap();
+        let shipper = Shipper::new(&kvs, Some(repository.clone()));
+        let running = shipper.clone();
+        let _task = Background::run(async move { running.run().await });
+        until("the chain begins", async || shipper.has_chain()).await;
+        Self { kvs, shipper, repository, _task, storage }
+    }
+
+    fn dir(&self) -> &Path {
+        self.storage.dir.path()
+    }
+
+    async fn add_base(&self, name: &str) {
+        let saved = self.shipper.save_base(&self.dir().join(name)).await.unwrap();
+        self.shipper.publish_base(saved, name).await.unwrap();
+    }
+
+    /// Lets the shipper store `count` more segments, and waits until the next one fails.
+    async fn allow(&self, count: usize) {
+        let stored = self.storage.objects.lock().len();
+        self.storage.capacity.store(count, SeqCst);
+        until("the storage is full", async || {
+            self.storage.objects.lock().len() >= stored + count
+                && self.shipper.status().unwrap().error.is_some()
+        })
+        .await;
+    }
+
+    async fn replayed(&self, until: Until) -> Kvs {
+        let (point, path) =
+            (self.repository.locate(None, until).await.unwrap(), self.dir().join("replayed"));
+        self.repository
+            .replay(&point, &path, kvs::ReserveGuard::default(), &mut |_| {})
+            .await
+            .unwrap();
+        let copy = Kvs::memory();
+        copy.load(path, |_| {}).await.unwrap();
+        copy
+    }
+
+    async fn standby(&self, nodes: &[Kvs]) -> (Standby, Vec<Background>) {
+        let config = StandbyConfig {
+            repository: self.repository.clone(),
+            cluster: None,
+            delay: Duration::ZERO,
+        };
+        let (mut last, mut tasks) = (None, Vec::new());
+        for kvs in nodes {
+            let standby =
+                last.insert(Standby::start(kvs, Some(config.clone())).await.unwrap()).clone();
+            tasks.push(Background::run(async move { standby.run().await }));
+        }
+        (last.unwrap(), tasks)
+    }
+
+    async fn caught_up(&self, standby: &Standby) {
+        let now_ms = self.kvs.now_ms() + 100;
+        until("the standby catches up", async || standby.status().unwrap().time_ms > Some(now_ms))
+            .await;
+    }
+}
+
+async fn coins(kvs: &Kvs, name: &str) -> i64 {
+    kvs.register(name).get().await.unwrap().unwrap_or(0)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_across_buckets_and_rounds_of_several_segments_are_whole_or_absent() {
+    let primary = Primary::start().await;
+    let (kvs, second) = (&primary.kvs, [start_node(&primary.dir().join("standby")).await]);
+    primary.add_base("base").await;
+    let (standby, _tasks) = primary.standby(&second).await;
+    primary.allow(0).await;
+    let mut times = Vec::new();
+    for number in 0..10 {
+        let pay = kvs.transact(["bank", "ann"], |tx| async move {
+            tx.register::<i64>("bank").increment(-1).await?;
+            Ok::<_, kvs::Error>(tx.register::<i64>("ann").increment(1).await?)
+        });
+        pay.await.unwrap();
+        times.push(kvs.now_ms());
+        kvs.register::<Raw>(format!("large/{number}"))
+            .set(&Raw(vec![number; 600_000]))
+            .await
+            .unwrap();
+    }
+
+    primary.allow(1).await;
+    until("the promotion", async || standby.promote(None).await.unwrap().is_some()).await;
+    // A round may have ended between two of the payments.
+    let paid = coins(&second[0], "ann").await;
+    assert!(paid < 10);
+    for copy in [&second[0], &primary.replayed(Until::Latest).await] {
+        let large: Vec<_> = copy.names("large/").try_collect().await.unwrap();
+        assert!(large.len() as i64 <= paid, "{large:?}");
+        assert_eq!((coins(copy, "bank").await, coins(copy, "ann").await), (100 - paid, paid));
+    }
+
+    primary.storage.capacity.store(usize::MAX, SeqCst);
+    until("shipping resumes", async || {
+        primary.shipper.status().unwrap().until_ms > times.last().copied()
+    })
+    .await;
+    for time_ms in [times[0] - 1, times[1] - 1, times[1], times[2] - 2] {
+        let copy = primary.replayed(Until::Time(time_ms)).await;
+        assert_eq!(coins(&copy, "bank").await + coins(&copy, "ann").await, 100);
+    }
+    assert_eq!(coins(&primary.replayed(Until::Latest).await, "ann").await, 10);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_follows_ranks_files_and_records_and_starts_again_after_a_gap() {
+    let primary = Primary::start().await;
+    let (kvs, nodes) = (&primary.kvs, cluster(primary.dir(), 3).await);
+    let (cup, copy) = (kvs.leaderboard::<u32>("cup"), &nodes[1]);
+    let rank = async || copy.leaderboard::<u32>("cup").rank(&7).await.unwrap();
+    let file = async |name| copy.files("replays").read(name).await?.try_concat().await;
+    let records =
+        async || (copy.get::<u8>("old").await.unwrap(), copy.get::<u8>("new").await.unwrap());
+    cup.set_all(&Vec::from_iter((0..1_000).map(|member| (member, f64::from(member)))))
+        .await
+        .unwrap();
+    kvs.put("old", &1_u8).await.unwrap();
+    primary.add_base("first").await;
+    let (standby, _tasks) = primary.standby(&nodes).await;
+    until("the base is loaded", async || standby.status().unwrap().time_ms.is_some()).await;
+    assert_eq!((rank().await, records().await), (cup.rank(&7).await.unwrap(), (Some(1), None)));
+    assert!(matches!(copy.register::<u8>("own").set(&1).await, Err(DbaError::Standby)));
+
+    for score in [2.5, 900.5, 3.5] {
+        cup.set(&500, score).await.unwrap();
+    }
+    kvs.delete("old").await.unwrap();
+    kvs.put("new", &2_u8).await.unwrap();
+    primary.add_base("second").await;
+    kvs.files("replays").put_bytes("final", b"2:1").await.unwrap();
+    primary.caught_up(&standby).await;
+    until("the records are updated", async || records().await == (None, Some(2))).await;
+    assert_eq!(
+        (rank().await, file("final").await.unwrap()),
+        (cup.rank(&7).await.unwrap(), b"2:1".to_vec())
+    );
+
+    primary.allow(0).await;
+    let logs = kvs.node().unwrap().logs();
+    logs.limit_retention(0);
+    kvs.flush_buckets(&kvs::CallOptions::default()).await.unwrap();
+    kvs.files("replays").put_bytes("rematch", b"0:0").await.unwrap();
+    until("the entries are dropped", async || logs.held_bytes() == 0).await;
+    logs.limit_retention(u64::MAX);
+    primary.storage.capacity.store(usize::MAX, SeqCst);
+    until("a new chain begins", async || primary.shipper.needs_base().await).await;
+    assert!(primary.shipper.status().unwrap().gap.is_some());
+    primary.add_base("third").await;
+    until("the promotion", async || standby.promote(None).await.is_ok_and(|it| it.is_some())).await;
+    assert_eq!((rank().await, file("rematch").await.unwrap()), (None, b"0:0".to_vec()));
+    assert!(file("final").await.is_err());
+    assert_eq!(nodes[2].increment("bank", 1).await.unwrap(), 1);
+}
