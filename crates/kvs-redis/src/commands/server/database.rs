@@ -44,6 +44,7 @@ async fn flushall(call: &mut Call, request: Request) -> CommandResult {
 /// `FLUSHDB [ASYNC|SYNC]`
 async fn flushdb(call: &mut Call, request: Request) -> CommandResult {
     let options = flush_options(call, &request)?;
+    call.server.kvs.mark_flush(Some(call.database), &options).await?;
     if call.database.is_zero() {
         call.server.kvs.flush_unshared_buckets(&options).await?;
     }
