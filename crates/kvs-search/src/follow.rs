@@ -52,9 +52,11 @@ impl Batch {
 
 impl Shared {
     /// Indexes the pending changes of the followed source, if any. With a commit interval, searches may lag: only one
-    /// at a time catches up, and at most once per interval. A search that `is_fresh` never lags.
+    /// at a time catches up, and at most once per interval. A search that `is_fresh` never lags, except on a standby, which can't index.
     pub(crate) async fn follow(self: &Arc<Self>, is_fresh: bool) -> Result<()> {
-        let Some(source) = &self.source else { return Ok(()) };
+        let Some(source) = self.source.as_ref().filter(|_| !self.is_standby()) else {
+            return Ok(());
+        };
         let arrived = self.env.clock.monotonic();
         let may_lag = !self.pause.is_zero() && !is_fresh;
         let mut followed = match self.following.try_lock() {
@@ -93,6 +95,10 @@ impl Shared {
             Err(error) => return Err(error),
         }
         Ok(())
+    }
+
+    pub(crate) fn is_standby(&self) -> bool {
+        self.remote.as_ref().is_some_and(|it| it.is_standby())
     }
 
     /// Returns whether this node or another one is full. An error can't tell, because other nodes report only its text.

@@ -462,6 +462,12 @@ impl Indexes {
         }
     }
 
+    /// Indexes the pending changes of the table or the hashes that the index `name` follows, as a search would.
+    #[boxed]
+    pub async fn catch_up(&self, name: &str, files: Files) -> Result<()> {
+        self.existing(name, files).await?.follow(false).await
+    }
+
     /// Removes the deleted documents of the index `name` from its files.
     #[boxed]
     pub async fn purge(&self, name: &str, files: Files) -> Result<()> {

@@ -13,7 +13,9 @@ use crate::spec::QuerySpec;
 impl Shared {
     /// Rewrites the segments with deleted documents if this process writes the index, and deletes the local copies of old segments.
     pub(crate) async fn purge(self: &Arc<Self>) -> Result<()> {
-        if self.forward(&Request(Task::Find(QuerySpec::default()))).await?.is_none() {
+        if !self.is_standby()
+            && self.forward(&Request(Task::Find(QuerySpec::default()))).await?.is_none()
+        {
             self.follow(true).await?;
             if self.latest().await?.searcher.segment_readers().iter().any(|it| it.has_deletes()) {
                 self.merge_deletes().await?;

@@ -55,6 +55,12 @@ pub trait Remote: Send + Sync + 'static {
     fn has_full_disk(&self) -> bool {
         false
     }
+
+    /// Returns whether the store is a standby. Its indexes change only when the primary's commits arrive.
+    #[doc(hidden)]
+    fn is_standby(&self) -> bool {
+        false
+    }
 }
 
 impl Request {

@@ -11,7 +11,7 @@ use kvs_consistency::Executor;
 use kvs_core::env::{Background, Env};
 use kvs_core::file::Files;
 use kvs_core::{CallOptions, Copies, Database, Dba, DbaError, Outcome};
-use kvs_search::{Answer, Indexes, Remote, Request, SearchError};
+use kvs_search::{Answer, IndexSource, Indexes, Remote, Request, SearchError};
 use kvs_sharding::{Call, Cause, Failure, Handled, Handler, Region, Sharding};
 
 use super::all_indexes::AllIndexes;
@@ -25,6 +25,10 @@ const REGION: &str = "indexes";
 const PAUSE: Duration = Duration::from_secs(1);
 /// How often the local copies of dropped indexes are deleted.
 const CLEAN_EVERY: Duration = Duration::from_secs(3600);
+/// How often pending changes are indexed while the ring ships its logs.
+const INDEX_EVERY: Duration = Duration::from_secs(5);
+/// The indexes are listed once in this many of those rounds, because a listing reads every bucket.
+const ROUNDS_PER_LISTING: usize = 12;
 /// The timeout for the owner to publish changes.
 const CHANGE_MAX: Duration = Duration::from_secs(60);
 
@@ -34,8 +38,11 @@ pub(crate) struct NodeIndexes {
     entities: Executor,
     chunks: Arc<dyn Dba>,
     env: Env,
+    logs: Logs,
     /// Deletes the local copies of dropped indexes.
     _cleaner: Background,
+    /// Keeps the indexes current for a standby.
+    _indexer: Background,
 }
 
 impl NodeIndexes {
@@ -59,7 +66,8 @@ impl NodeIndexes {
                 }))
             });
             let _cleaner = Background::run(Self::clean(this.clone()));
-            Self { indexes, entities, chunks, env, _cleaner }
+            let _indexer = Background::run(Self::index_while_shipping(this.clone()));
+            Self { indexes, entities, chunks, env, logs: logs.clone(), _cleaner, _indexer }
         })
     }
 
@@ -80,6 +88,54 @@ impl NodeIndexes {
         let entities = self.entities.database(database);
         let names = names(&entities, |directory| self.files(database, directory)).await?;
         Ok(self.indexes.of(database).retain(&names).await?)
+    }
+
+    /// Indexes the pending changes of tables and hashes while the ring ships its logs. Otherwise only searches do that, and a standby
+    /// would never find the changes of an index that is not searched on the primary.
+    async fn index_while_shipping(this: Weak<Self>) {
+        let (mut following, mut rounds_left) = (Vec::new(), 0);
+        loop {
+            tokio::time::sleep(INDEX_EVERY).await;
+            let Some(this) = this.upgrade() else { return };
+            // One node is enough, and two would do no harm.
+            if !this.logs.is_shipping()
+                || this.logs.owners().owner(REGION.as_bytes()) != crate::cluster::Owner::Here
+            {
+                rounds_left = 0;
+                continue;
+            }
+            if rounds_left == 0 {
+                match this.following().await {
+                    Ok(listed) => (following, rounds_left) = (listed, ROUNDS_PER_LISTING),
+                    Err(error) => tracing::debug!(%error, "failed to list the indexes; will retry"),
+                }
+            }
+            rounds_left = rounds_left.saturating_sub(1);
+            for (database, name) in &following {
+                let files = this.files(*database, &Indexes::directory(name));
+                if let Err(error) = this.indexes.of(*database).catch_up(name, files).await {
+                    tracing::debug!(index = name, %error, "failed to index pending changes; will retry");
+                }
+            }
+        }
+    }
+
+    /// Lists the indexes that follow a table or hashes, and those whose manifests can't be read now.
+    async fn following(&self) -> Result<Vec<(Database, String)>, Error> {
+        let mut following = Vec::new();
+        for database in Database::all() {
+            let entities = self.entities.database(database);
+            for name in names(&entities, |directory| self.files(database, directory)).await? {
+                let files = self.files(database, &Indexes::directory(&name));
+                if !matches!(
+                    Indexes::source_unless_taken(&name, &files).await,
+                    Ok(IndexSource::Documents)
+                ) {
+                    following.push((database, name));
+                }
+            }
+        }
+        Ok(following)
     }
 
     fn files(&self, database: Database, directory: &str) -> Files {
@@ -139,6 +195,9 @@ impl Remote for ForwardToOwner {
         if request.is_query() {
             return Ok(None);
         }
+        if self.is_standby() {
+            return Err(DbaError::Standby.into());
+        }
         let directory = self.database.qualify(Indexes::directory(name).as_bytes());
         let options = CallOptions::default().deadline(CHANGE_MAX);
         match self.region.send_with(directory.as_slice(), request.clone(), &options).await {
@@ -157,5 +216,9 @@ impl Remote for ForwardToOwner {
 
     fn has_full_disk(&self) -> bool {
         self.logs.has_full_peer()
+    }
+
+    fn is_standby(&self) -> bool {
+        matches!(self.logs.entities().check_writable(), Err(DbaError::Standby))
     }
 }
