@@ -41,6 +41,8 @@ pub(crate) enum Suite {
     MatchDay,
     /// Rebalancing to a third node, compared with copying the same rows into raw RocksDB.
     Move,
+    /// The cost of a continuous backup, the speed of its replay, and a failover to a standby.
+    Shipping,
     /// Full-text search, compared with plain tantivy.
     Search,
     /// How evenly the ring places buckets, and how much data moves when nodes join or leave.
@@ -52,7 +54,7 @@ pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     let metadata = Metadata::load()?;
     let bench = metadata.program(Profile::Dist, "kvs-bench");
     // A binary that is too old refuses these arguments.
-    let probe = ["peers", "--runs", "1"];
+    let probe = ["shipping", "--runs", "1"];
     // The benchmark links the store, so every change to the store would otherwise rebuild it.
     let is_reused = !values(args, "--kvs").is_empty()
         && sh::ask(Command::new(&bench).args(probe).arg("--help")).is_some();

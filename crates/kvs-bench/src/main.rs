@@ -14,6 +14,7 @@
 //! | `live` | server-sent events, timelines and retention | Redis `PUBLISH`, and other commands |
 //! | `match-day` | a hot key, large rankings and closings, on three nodes | Valkey, and the same ring without the load |
 //! | `move` | rebalancing to a third node | a raw copy of the same rows |
+//! | `shipping` | a continuous backup, its replay, and a standby | the same ring without it |
 //! | `search` | full-text indexes | plain tantivy |
 //! | `ring-placement` | the balance of a ring, and the data moved by a change | none: the results are computed |
 
@@ -62,6 +63,8 @@ enum Command {
     MatchDay(cluster::match_day::Settings),
     /// Rebalancing to a third node, compared with a copy into raw RocksDB.
     Move(cluster::rebalance::Settings),
+    /// The cost of a continuous backup, the speed of its replay, and a failover to a standby.
+    Shipping(cluster::shipping::Settings),
     /// Full-text indexes, compared with plain tantivy.
     Search(search::Settings),
     /// How evenly the ring places buckets, and how much data moves when nodes join or leave.
@@ -88,6 +91,7 @@ fn main() -> ExitCode {
         Command::Live(settings) => cluster::live::run(&settings),
         Command::MatchDay(settings) => cluster::match_day::run(&settings),
         Command::Move(settings) => cluster::rebalance::run(&settings),
+        Command::Shipping(settings) => cluster::shipping::run(&settings),
         Command::Search(settings) => search::run(&settings),
         Command::RingPlacement(settings) => placement::run(&settings),
         Command::Load { engine, keys } => memory::load(engine, keys),

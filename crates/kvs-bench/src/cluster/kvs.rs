@@ -55,7 +55,7 @@ impl Processes {
     }
 
     /// Starts the servers without writing to them.
-    async fn spawn(program: &Program, nodes: usize, flags: &[&str]) -> Result<Self> {
+    pub(super) async fn spawn(program: &Program, nodes: usize, flags: &[&str]) -> Result<Self> {
         let quorum = if nodes == 1 { SINGLE_NODE } else { THREE_REPLICAS };
         let founding = ["--quorum", quorum];
         let mut processes = Self { nodes: vec![], resp: vec![] };
@@ -112,6 +112,11 @@ impl Processes {
     /// Returns clients that use feeds.
     pub(super) fn feeds(&self) -> Resp {
         Resp::feeds(self.resp.clone())
+    }
+
+    /// Kills all servers with SIGKILL, before it deletes any directory.
+    pub(super) fn kill_all(mut self) -> Result {
+        self.nodes.iter_mut().try_for_each(|node| node.server.kill())
     }
 
     /// Kills the `n`-th server with SIGKILL, and returns the addresses of the others.

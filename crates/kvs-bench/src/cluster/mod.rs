@@ -30,6 +30,7 @@ pub(crate) mod rebalance;
 mod resp;
 mod results;
 pub(crate) mod server;
+pub(crate) mod shipping;
 mod slices;
 mod wakeup;
 

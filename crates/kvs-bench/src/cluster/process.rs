@@ -42,6 +42,11 @@ impl Server {
         self.0.id()
     }
 
+    /// Sends SIGKILL, and doesn't wait for the exit.
+    pub(super) fn kill(&mut self) -> Result {
+        Ok(self.0.kill()?)
+    }
+
     /// Returns the process's resident set size.
     pub(super) fn resident_kib(&self) -> Result<u64> {
         self.status_kib("VmRSS:")
@@ -129,6 +134,23 @@ pub(super) fn output(command: &mut Command) -> Result<String> {
         return Err(format!("{name} exited with {}", output.status).into());
     }
     Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Like [`output`], and also returns the peak resident set size in KiB, as of at most 5 ms before the exit.
+pub(super) async fn output_and_peak(command: &mut Command) -> Result<(String, u64)> {
+    let output = tempfile::NamedTempFile::new()?;
+    let mut child = Server(command.stdin(Stdio::null()).stdout(output.reopen()?).spawn()?);
+    let mut peak_kib = 0;
+    loop {
+        peak_kib = child.peak_resident_kib().unwrap_or(peak_kib);
+        match child.0.try_wait()? {
+            Some(status) if status.success() => {
+                return Ok((fs::read_to_string(output.path())?, peak_kib));
+            }
+            Some(status) => return Err(format!("{command:?} exited with {status}").into()),
+            None => tokio::time::sleep(Duration::from_millis(5)).await,
+        }
+    }
 }
 
 /// Returns a loopback address whose port is currently free.

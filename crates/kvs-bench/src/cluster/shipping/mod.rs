@@ -1,0 +1,101 @@
+//! The `shipping` suite: a continuous backup to a local directory, its replay, and a standby.
+
+mod cpu;
+mod failover;
+mod replay;
+mod rings;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum, value_parser};
+
+use super::node::Program;
+use super::pipeline::Load;
+use super::process;
+use crate::Result;
+use crate::measure::{Speed, now};
+use crate::report::Report;
+
+/// Segments are compressed, so a constant value would flatter them.
+const SET: &str = "SET {key} {random}";
+/// The most recent writes that a lost primary may take with it.
+const LOSS_GOAL_MS: f64 = 10_000.0;
+
+/// Options of the benchmark.
+#[derive(Args)]
+pub(crate) struct Settings {
+    /// Prints JSON lines instead of a table.
+    #[arg(long)]
+    json: bool,
+    /// The parts to run.
+    #[arg(long, value_delimiter = ',', default_value = "cpu,cpu-one,failover,replay")]
+    parts: Vec<Part>,
+    /// The kvs binary. Default: the one next to this benchmark.
+    #[arg(long, value_name = "PATH")]
+    kvs: Option<PathBuf>,
+    /// The duration of each load; `replay` writes about twice as long. A round is shipped every 3 seconds.
+    #[arg(long, default_value = "9", value_parser = value_parser!(u64).range(1..))]
+    seconds: u64,
+    /// The number of runs of which a CPU figure is the median.
+    #[arg(long, default_value = "1", value_parser = value_parser!(u32).range(1..))]
+    runs: u32,
+    /// The memory budget of each node.
+    #[arg(long, default_value = "512", value_name = "MIB")]
+    memory_mib: u32,
+    /// More flags for every node, such as "--buckets 64".
+    #[arg(long, default_value = "", allow_hyphen_values = true, value_name = "FLAGS")]
+    serve_flags: String,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Part {
+    /// The CPU time of SET and BOARD.SUBMIT with shipping on and off, on three nodes.
+    Cpu,
+    /// The same on one node.
+    CpuOne,
+    /// The writes that are lost with the whole primary, and the time of a promotion.
+    Failover,
+    /// The rate and memory of `dump replay` and of a standby's catch-up, and ten times the segments.
+    Replay,
+}
+
+impl Settings {
+    fn program(&self) -> Result<Program> {
+        let path = self.kvs.clone().map_or_else(process::kvs, Ok)?;
+        Ok(Program { threads: Some(process::cores()), ..Program::at(path) })
+    }
+
+    fn time(&self) -> Duration {
+        Duration::from_secs(self.seconds)
+    }
+}
+
+/// Runs the benchmark.
+pub(crate) fn run(settings: &Settings) -> Result {
+    Report::new("log shipping", settings.json).fill_on_one_thread(async |report| {
+        for part in &settings.parts {
+            match part {
+                Part::Cpu => cpu::measure(settings, ("three nodes", 3), report).await?,
+                Part::CpuOne => cpu::measure(settings, ("one node", 1), report).await?,
+                Part::Failover => failover::measure(settings, report).await?,
+                Part::Replay => replay::measure(settings, report).await?,
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Sends the requests from number `first` on for about `time`, and returns how many it has sent.
+async fn send_for(load: Load<'_>, first: u64, time: Duration, key: fn(u64) -> u64) -> Result<u64> {
+    let (start, mut speed, in_flight) =
+        (now(), Speed::default(), (load.clients * load.depth) as u64);
+    let mut count = in_flight;
+    while start.elapsed() < time {
+        let next = first + speed.operations();
+        speed.join(load.send(next..next + count, key).await?.speed);
+        let left = time.saturating_sub(start.elapsed()).min(time / 3);
+        count = ((speed.per_second() * left.as_secs_f64()) as u64 + 1).next_multiple_of(in_flight);
+    }
+    Ok(speed.operations())
+}
