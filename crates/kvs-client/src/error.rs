@@ -105,6 +105,8 @@ pub(crate) enum Refusal {
     UnknownCommand,
     /// The user lacks a permission.
     DeniedToUser,
+    /// The cluster is a standby.
+    Standby,
     Other,
 }
 
@@ -160,6 +162,8 @@ impl ClientError {
             Refusal::UnknownCommand
         } else if reply.starts_with("NOPERM") && !reply.contains("password is read-only") {
             Refusal::DeniedToUser
+        } else if reply.starts_with("READONLY") && reply.contains("standby") {
+            Refusal::Standby
         } else {
             Refusal::Other
         })

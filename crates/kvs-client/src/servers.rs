@@ -388,15 +388,19 @@ impl Servers {
                 Ok(connection) => attempt(connection.scale_timeout(timeout_factor)).await,
                 Err(error) => Err(error.into()),
             };
-            let AttemptError { reason, outcome: last_outcome, is_retryable } = match reply {
-                Ok(reply) => return Ok(reply),
-                Err(problem) => problem,
-            };
+            let AttemptError { reason, outcome: last_outcome, is_retryable, is_standby } =
+                match reply {
+                    Ok(reply) => return Ok(reply),
+                    Err(problem) => problem,
+                };
             // The outcome stays unknown even if later attempts are refused.
             if last_outcome == Outcome::Unknown
                 && !matches!(policy, RetryPolicy::ReadOnly | RetryPolicy::Status)
             {
                 outcome = Outcome::Unknown;
+            }
+            if is_standby && outcome == Outcome::NotApplied {
+                return Err(DbaError::Standby);
             }
             // The link's next user also starts at another server.
             if is_retryable || !link.is_open() {
@@ -433,18 +437,21 @@ pub(crate) struct AttemptError {
     reason: String,
     outcome: Outcome,
     is_retryable: bool,
+    is_standby: bool,
 }
 
 impl From<ClientError> for AttemptError {
     fn from(error: ClientError) -> Self {
         let (outcome, is_retryable) = (error.outcome(), error.is_retryable());
-        Self { reason: error.to_line(), outcome, is_retryable }
+        let is_standby = error.refusal() == Some(Refusal::Standby);
+        Self { reason: error.to_line(), outcome, is_retryable, is_standby }
     }
 }
 
 impl From<DbaError> for AttemptError {
     fn from(error: DbaError) -> Self {
         let (outcome, is_retryable) = (error.outcome(), error.is_retryable());
-        Self { reason: error.to_string(), outcome, is_retryable }
+        let is_standby = matches!(error, DbaError::Standby);
+        Self { reason: error.to_string(), outcome, is_retryable, is_standby }
     }
 }

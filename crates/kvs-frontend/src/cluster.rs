@@ -1,4 +1,4 @@
-//! Checks whether a ring has one of the server's reserved entities.
+//! Checks whether a ring is a standby, or has one of the server's reserved entities.
 
 use kvs::{DbaError, Kvs};
 
@@ -7,4 +7,9 @@ use kvs::{DbaError, Kvs};
 pub async fn may_exist(kvs: &Kvs, name: &[u8]) -> Result<bool, DbaError> {
     let Some(node) = kvs.node() else { return Ok(true) };
     node.logs().is_used(name).await
+}
+
+/// Returns whether `kvs` is a node of a standby, which refuses writes.
+pub fn is_standby(kvs: &Kvs) -> bool {
+    kvs.node().and_then(|node| node.layout()).is_some_and(|layout| layout.is_standby())
 }

@@ -176,6 +176,25 @@ impl<E: Into<kvs::Error>> From<E> for Failure {
     }
 }
 
+/// Returns whether `error` is a standby's refusal of a write.
+#[doc(hidden)]
+pub fn is_from_standby(error: &kvs::Error) -> bool {
+    let error = match error {
+        kvs::Error::Dba(error)
+        | kvs::Error::Leaderboard(kvs::LeaderboardError::Dba(error))
+        | kvs::Error::Board(BoardError::Dba(error))
+        | kvs::Error::Table(kvs::TableError::Dba(error))
+        | kvs::Error::Register(kvs::RegisterError::Dba(error))
+        | kvs::Error::File(FileError::Dba(error) | FileError::Upload(error)) => error,
+        #[cfg(feature = "search")]
+        kvs::Error::Search(kvs::search::SearchError::File(
+            FileError::Dba(error) | FileError::Upload(error),
+        )) => error,
+        _ => return false,
+    };
+    matches!(error, kvs::DbaError::Standby)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use kvs::board::{BoardError, BoardRefusal};
 use kvs::file::FileError;
 use kvs::{DbaError, LeaderboardError, Outcome, RegisterError, TableError};
-use kvs_frontend::error::Failure;
+use kvs_frontend::error::{Failure, is_from_standby};
 use kvs_frontend::message::{not_strings, one_line};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -38,6 +38,7 @@ pub(super) enum ErrorCode {
     Overflow,
     PeriodClosed,
     PreconditionFailed,
+    Standby,
     Timeout,
     TooLarge,
     TooManyRequests,
@@ -70,6 +71,7 @@ impl ErrorCode {
     /// Returns the code of a store error, if that says more than its status.
     fn of_error(error: &kvs::Error) -> Option<Self> {
         Some(match error {
+            _ if is_from_standby(error) => Self::Standby,
             kvs::Error::Table(TableError::NotUnique { .. }) => Self::NotUnique,
             kvs::Error::Register(RegisterError::NotAnInteger { .. }) => Self::NotAnInteger,
             kvs::Error::Register(RegisterError::Overflow { .. }) => Self::Overflow,
@@ -290,6 +292,7 @@ impl<E: Into<kvs::Error>> From<E> for ApiError {
         let error = error.into();
         let generic = Self::from_outcome(&error, error.outcome(), error.is_retryable());
         let status = match (&error, storage_error(&error)) {
+            _ if is_from_standby(&error) => StatusCode::CONFLICT,
             (kvs::Error::File(FileError::NotFound { .. }), _)
             | (kvs::Error::Table(TableError::NoTable { .. }), _) => StatusCode::NOT_FOUND,
             #[cfg(feature = "search")]

@@ -88,6 +88,7 @@ mod rights;
 mod route;
 mod route_table;
 mod router;
+mod standby;
 mod stored_response;
 mod table_records;
 #[doc(hidden)]

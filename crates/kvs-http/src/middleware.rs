@@ -8,6 +8,7 @@
 //! | log the request | [`audit`] | administration and writes |
 //! | refuse what the route would ignore | [`validate`] | routes |
 //! | check the user's rights, and sample the key | [`rights`], [`request_metrics`] | routes |
+//! | refuse a write on a standby | [`standby`](super::standby) | writes |
 //! | claim the idempotency key | [`idempotency`] | writes of several steps |
 //! | reserve memory | [`memory_budget`](super::memory_budget) | routes other than transfers |
 //! | answer from the cache, or share a response | [`max_age`] | reads of one entity |
@@ -29,6 +30,7 @@ use super::memory_budget::{Cost, ResponseBound};
 use super::request_metrics::{self, Histograms, Timer};
 use super::response::ApiResult;
 use super::route::{Accepts, BoxedHandler, Route};
+use super::standby::OnStandby;
 use super::tokens::{self, Readable};
 use super::{auth, max_age, rights, validate};
 
@@ -57,6 +59,7 @@ pub(super) struct Steps {
     audit: Option<Audit>,
     accepts: Accepts,
     guard: rights::Guard,
+    on_standby: OnStandby,
     write: Option<WriteRoute>,
     is_transfer: bool,
     response_bound: ResponseBound,
@@ -69,6 +72,7 @@ impl Steps {
             audit: route.audit(),
             accepts: route.accepts.clone(),
             guard: rights::Guard::of(route),
+            on_standby: OnStandby::of(route),
             write: WriteRoute::of(route),
             is_transfer: route.operation.is_transfer,
             response_bound: route.response_bound,
@@ -138,6 +142,7 @@ impl Endpoint {
         validate::check(&steps.accepts, &head, &body)?;
         rights::check(steps.guard, &mut head)?;
         request_metrics::sample_key(&self.app.diagnostics, steps.guard, &mut head);
+        steps.on_standby.check(&self.app, &mut head)?;
         if let Some(write) = steps.write
             && let Some(claim) = write.claim(&self.app, &mut head).await?
         {

@@ -28,7 +28,7 @@
 //! | `ERR` | rejected, and a retry would be too; nothing changed |
 //! | `UNAVAILABLE` | a temporary failure; nothing changed, so a retry is safe |
 //! | `CLUSTERDOWN` | with [`Options::cluster`], the node is cut off or has left; nothing changed |
-//! | `READONLY` | the same with [`Options::sentinel`]; the connection closes |
+//! | `READONLY` | the cluster is a standby; or like `CLUSTERDOWN` with [`Options::sentinel`], and the connection closes |
 //! | `PARTIAL` | a multi-key command changed some keys and was rejected for others |
 //! | `UNKNOWN` | a write may have been applied, or may be applied later; read the key to find out |
 //! | `WRONGTYPE` | as in Redis: the key holds another type |

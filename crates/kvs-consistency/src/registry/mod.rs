@@ -11,6 +11,7 @@ mod dispatch;
 mod failure;
 mod replies;
 mod shareable;
+mod standby;
 pub(crate) mod typed;
 mod wire_error;
 

@@ -347,10 +347,14 @@ impl Entities for NodeEntities {
         {
             return self.run(name, query, options).await;
         }
-        if let Err(blocked) = self.check_writable(options)
-            && !Command::from_bytes(&command)?.is_query()
-        {
-            return Err(blocked);
+        if let Err(blocked) = self.check_writable(options) {
+            let command = Command::from_bytes(&command)?;
+            if command.is_tried_on_standby(&*self.store) {
+                return self.run(name, command, options).await;
+            }
+            if !command.is_query() {
+                return Err(blocked);
+            }
         }
         self.region.execute(name, command, options).await
     }
@@ -364,6 +368,11 @@ impl Entities for NodeEntities {
         // The rare paths are boxed to keep this future small, because thousands are in flight.
         command.check()?;
         match command {
+            _ if options.command.is_some() && command.is_tried_on_standby(&*self.store) => {
+                let mut options = Box::new(options.clone());
+                options.command = None;
+                return self.run(name, command, &options).await;
+            }
             Command::Names { .. } | Command::Count { .. } if Database::is_reserved(name) => {
                 return Box::pin(self.list_database(name, command, options)).await;
             }
@@ -407,7 +416,7 @@ impl Entities for NodeEntities {
         let turn = execute::try_lock(store, name, &command, &options).await;
         if turn.is_none() && !self.region.is_here(name) {
             // A write that the owner would refuse needs no round trip.
-            if !command.is_query() {
+            if !command.is_query() && !command.is_tried_on_standby(store) {
                 self.check_writable(&options)?;
             }
             return Box::pin(self.forward(name, command, &options, waits_for_fences)).await;

@@ -82,6 +82,9 @@ impl OpenTransaction for Local {
         if let Err(error) = command.check_level(&*self.store, name) {
             return Ok(Failure::from(error).into());
         }
+        if command.is_skipped_on_standby(&*self.store) {
+            return Ok(Answer::value(()));
+        }
         if let Command::Build(step) = &command
             && !matches!(step, BuildCommand::Unfence { .. })
         {

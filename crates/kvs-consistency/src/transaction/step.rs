@@ -74,7 +74,10 @@ pub(super) async fn run_step(
     for (entity, command) in commands {
         let command = Command::from_bytes(&command.0)?;
         command.check_level(store, &entity.0)?;
-        last = Some(open.run(&name(&entity), command, env).await?);
+        last = Some(match command.is_skipped_on_standby(store) {
+            true => Answer::value(()),
+            false => open.run(&name(&entity), command, env).await?,
+        });
     }
     if is_last {
         let answer = Answer::value(());

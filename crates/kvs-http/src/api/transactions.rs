@@ -8,6 +8,7 @@ use kvs::cluster::group;
 use kvs::entities::Bytes;
 use kvs_frontend::access::check_key;
 use kvs_frontend::access::users::User;
+use kvs_frontend::cluster::is_standby;
 
 use crate::app::App;
 use crate::auth::Caller;
@@ -64,6 +65,9 @@ async fn run(
 ) -> ApiResult<OwnerResponse> {
     let database = kvs.selected_database();
     check_steps(&user, database, &steps)?;
+    if steps.iter().any(Step::is_write) && is_standby(&kvs) {
+        return Err(kvs::DbaError::Standby.into());
+    }
     let key = steps.first().map_or("", Step::key);
     app.diagnostics.key_sampler.count(database, || Some(key.to_owned()));
     // Storing a response is a write, which a reader neither needs nor may make.

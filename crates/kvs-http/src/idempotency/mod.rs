@@ -33,7 +33,7 @@ use super::stored_response::StoredResponse;
 use claim::{Claim, End, NO_NAME};
 use memory::Slot;
 
-const HEADER: &str = "idempotency-key";
+pub(super) const HEADER: &str = "idempotency-key";
 
 /// Extracts the request's idempotency key, if any. A handler that takes it must honour it.
 pub(super) struct RequestKey(pub(super) Option<SentKey>);

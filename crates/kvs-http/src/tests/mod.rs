@@ -15,6 +15,7 @@ mod openapi;
 mod refusals;
 mod schema;
 mod shapes;
+mod standby;
 mod tables;
 mod timelines;
 mod tokens;

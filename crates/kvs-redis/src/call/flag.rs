@@ -87,6 +87,8 @@ pub(crate) enum Flag {
     NeverMoved,
     /// Is sent by typed clients, which fail over on `UNAVAILABLE` and not on `CLUSTERDOWN`.
     TypedClient,
+    /// Is a write that readers send too, such as a declaration. A standby runs it, and refuses it only if it changes something.
+    TriedOnStandby,
     /// Only affects the rest of its connection.
     ConnectionState,
     /// Is allowed while a RESP2 connection has subscriptions.

@@ -27,6 +27,7 @@ pub(crate) mod ordering;
 mod server;
 mod settings;
 mod spec;
+mod standby;
 mod subsystems;
 pub(crate) mod syntax;
 mod table;

@@ -231,7 +231,7 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("ENTITY.EXEC", -3, "name command [ID id]",
             "Executes an encoded entity command from a typed client.",
-            &[Write, DenyOom, OnlyDatabase0, TypedClient, StoredNames], &[key(1, &[RW, Access, Update])], run!(exec)).read_only_if(is_query).audit(audit_exec)
+            &[Write, DenyOom, OnlyDatabase0, TypedClient, StoredNames, TriedOnStandby], &[key(1, &[RW, Access, Update])], run!(exec)).read_only_if(is_query).audit(audit_exec)
             .needs(CHECKED_BY_HANDLER).categories(Categories::NONE).first_secret(find_users),
         Command::new("ENTITY.LOAD", -3, "name command [name command…]",
             "Writes whole entities from a typed client.",

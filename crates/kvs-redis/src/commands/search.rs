@@ -21,7 +21,7 @@ type Document = Box<RawValue>;
 
 impl From<SearchError> for ErrorReply {
     fn from(error: SearchError) -> Self {
-        Self::with_outcome(&error, error.outcome(), error.is_retryable())
+        kvs::Error::from(error).into()
     }
 }
 
@@ -287,7 +287,7 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("SEARCH.CREATE", -2, "index [TEXT field|KEYWORD field|INTEGER field|NUMBER field…] [TABLE table]",
             "Creates a full-text index of JSON documents.",
-            &[Write, DenyOom, NoMulti, NeverMoved, TypedClient], &[], run!(create)).needs(Needs::Database),
+            &[Write, DenyOom, NoMulti, NeverMoved, TypedClient, TriedOnStandby], &[], run!(create)).needs(Needs::Database),
         Command::new("SEARCH.DELETE", -3, "index key…", "Deletes documents from an index.",
             &[Write, NoMulti, NeverMoved, TypedClient], &[], run!(delete)).needs(Needs::Database),
         Command::new("SEARCH.DROP", 2, "index", "Drops an index and its documents.",

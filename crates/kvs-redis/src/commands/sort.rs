@@ -308,7 +308,7 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("SORT", -2, "key [BY pattern] [LIMIT offset count] [GET pattern…] [ASC|DESC] [ALPHA] [STORE destination]",
             "Sorts a list, set or sorted set, and returns or stores the result.",
-            &[Write, DenyOom, Ordered, OwnTransactions, ReadsOtherKeys],
+            &[Write, DenyOom, Ordered, OwnTransactions, ReadsOtherKeys, TriedOnStandby],
             &[key(1, &[RO, Access]), PATTERNS, KeySpec::custom(destination, &[OW, Update])], run_any_size!(sort, sort_large))
             .categories(CATEGORIES)
             .only_if(ReadsOtherKeys, has_wildcard),

@@ -160,7 +160,7 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("TABLE.CREATE", -2, "id [KEY fields] [INDEX fields|UNIQUE fields|TYPE column type…]",
             "Creates a table, or adds missing indexes to it.",
-            &[Write, DenyOom], &[key(1, &[RW, Update])], run!(create)),
+            &[Write, DenyOom, TriedOnStandby], &[key(1, &[RW, Update])], run!(create)),
         Command::new("TABLE.DELETE", 3, "id key", "Deletes a record.",
             &[Write], &[key(1, &[RW, Delete])], run!(delete)),
         Command::new("TABLE.GET", 3, "id key", "Returns a record.",

@@ -27,6 +27,9 @@ pub(super) async fn prepare(
     request: &Request,
 ) -> CommandResult {
     let server = client.server.clone();
+    if client.authenticated && server.is_refused_by_standby(command, request) {
+        return Err(kvs::DbaError::Standby.into());
+    }
     loop {
         client.update_database_0();
         let mut commands = client.about_to_run(command, request);

@@ -4,6 +4,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use kvs_frontend::access::users::DEFAULT;
+use kvs_frontend::cluster::is_standby;
 
 use super::audit::AuditState;
 use super::meter::Meter;
@@ -67,6 +68,11 @@ impl Dispatcher {
             && let Some(totals) = client.server.telemetry.stats.command(index)
         {
             totals.rejected.add(1);
+        }
+        if checked.as_ref().is_ok_and(|command| command.has(Flag::RunsScript))
+            && is_standby(&client.server.kvs)
+        {
+            client.server.scripts.attach_source(&mut request);
         }
         let request = match commands::queue(client, command, checked.as_ref().err(), request) {
             Ok(queued) => {

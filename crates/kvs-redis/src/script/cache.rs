@@ -3,6 +3,8 @@
 //! Scripts are records of the ring, in one reserved partition, so every node finds them, also after a restart or a failover.
 //! A node uses its own copy of a script for one [`LEASE`], and then checks that the ring still has it. A flush waits
 //! until all such leases have expired.
+//!
+//! A standby can't store records, so a script that is loaded there stays on the node that received it.
 
 use std::collections::HashMap;
 use std::ops::Bound;
@@ -12,6 +14,7 @@ use std::time::Duration;
 use kvs::internal::SCRIPTS_PARTITION;
 use kvs::memory::Pool;
 use kvs::{Batch, CallOptions, DbaError, Key, Kvs, Scan};
+use kvs_frontend::cluster::is_standby;
 use parking_lot::RwLock;
 use tokio::time::{Instant, sleep};
 
@@ -89,6 +92,7 @@ impl Cache {
         };
         let key = Key::new(SCRIPTS_PARTITION, digest.as_slice());
         let found = match (kvs.records().get_with(&key, &options).await, copy) {
+            (Ok(None), Some(copy)) if is_standby(kvs) => Some((copy, now)),
             (Ok(None), _) => None,
             (Ok(Some(_)), Some(copy)) => Some((copy, now)),
             (Ok(Some(record)), None) => decode(&record, &digest).map(|it| (Arc::new(it), now)),
@@ -110,6 +114,10 @@ impl Cache {
         script: &Arc<Script>,
         origin: Origin,
     ) -> Result<(), DbaError> {
+        if is_standby(kvs) {
+            self.0.write().insert(script, Instant::now());
+            return Ok(());
+        }
         let is_eviction_due = {
             let mut state = self.0.write();
             state.insert(script, Instant::now());
@@ -127,6 +135,9 @@ impl Cache {
 
     /// Deletes all scripts, on all nodes.
     pub(crate) async fn flush(&self, kvs: &Kvs) -> Result<(), DbaError> {
+        if is_standby(kvs) {
+            return Err(DbaError::Standby);
+        }
         let records = list(kvs).await?;
         delete(kvs, &records).await?;
         self.0.write().clear();

@@ -110,6 +110,17 @@ impl Scripts {
         Ok(script.digest.clone())
     }
 
+    /// Turns an `EVALSHA` into an `EVAL` if this node has the script. On a standby, the owner of the keys may not find it otherwise.
+    pub(crate) fn attach_source(&self, request: &mut Request) {
+        if let [name, argument, ..] = request.as_mut_slice()
+            && takes_digest(name)
+            && let Some(script) = self.cache.cached(&argument.to_ascii_lowercase())
+        {
+            *name = if is_read_only(name) { "EVAL_RO" } else { "EVAL" }.into();
+            argument.clone_from(&script.source);
+        }
+    }
+
     async fn compile(&self, source: &[u8]) -> Result<Arc<Script>, ErrorReply> {
         let script = Arc::new(Script::parse(source)?);
         let compile = move |vm: &Vm| vm.compile(&script).map(|_| script);

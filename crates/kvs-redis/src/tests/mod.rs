@@ -46,6 +46,7 @@ mod search;
 mod sentinel;
 mod shapes;
 mod shutdown;
+mod standby;
 mod stream;
 mod timelines;
 mod tools;

@@ -10,6 +10,7 @@ use kvs::internal::without_database_prefixes;
 use kvs::{Database, DbaError, LeaderboardError, Outcome, RegisterError, TableError};
 use kvs_frontend::access::users::Denied;
 use kvs_frontend::access::users::refusals::Reason;
+use kvs_frontend::error::is_from_standby;
 use kvs_frontend::port::reply_buffer::Overflow;
 
 use super::argument::{is, shown};
@@ -249,6 +250,7 @@ impl From<DbaError> for ErrorReply {
                     "WRONGTYPE Operation against a key holding the wrong kind of value: {name:?} is of type {found}, not {expected}"
                 ))
             }
+            DbaError::Standby => Self::with_cause("READONLY ", error).with_detail(Detail::Limit),
             DbaError::Apart { name, other } if has_database(name) || has_database(other) => {
                 Self::new(
                     "CROSSSLOT Keys of different databases can't be changed atomically on a ring of several nodes; \
@@ -280,6 +282,9 @@ impl From<DbaError> for ErrorReply {
 
 impl From<kvs::Error> for ErrorReply {
     fn from(error: kvs::Error) -> Self {
+        if is_from_standby(&error) {
+            return DbaError::Standby.into();
+        }
         Self::with_outcome(&error, error.outcome(), error.is_retryable())
     }
 }

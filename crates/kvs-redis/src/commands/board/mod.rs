@@ -402,7 +402,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("BOARD.DECLARE", -4,
             "key COLUMNS columns [TIES rule] [PERIODS periods] [ZONE zone] [START start] [KEEP n] [LIMIT n] [CLOSINGS feed] [COHORT n] [TIERS n] [PROMOTE n] [RELEGATE n] [RELEGATEINACTIVE YES|NO] [PROMOTEMIN score]",
             "Declares a board's columns, tie rule, periods and size limit.",
-            &[Write, DenyOom], &[key(1, &[RW, Insert])], run!(declare)),
+            &[Write, DenyOom, TriedOnStandby], &[key(1, &[RW, Insert])], run!(declare)),
         Command::new("BOARD.GET", -3, "key member [PERIOD period] [SHARED]", "Returns a member's rank, score and data.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(get)),
         Command::new("BOARD.INFO", 2, "key", "Returns a board's rules and readable periods.",

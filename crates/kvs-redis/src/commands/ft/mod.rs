@@ -151,7 +151,7 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("FT.CREATE", -4, "index [ON HASH] [PREFIX count prefix…] [LANGUAGE language] [STOPWORDS count word…] [SKIPINITIALSCAN] SCHEMA field…",
             "Creates a full-text index of hashes.",
-            &[Write, DenyOom, NoMulti, Ordered], &[], run!(create)).needs(Needs::Database),
+            &[Write, DenyOom, NoMulti, Ordered, TriedOnStandby], &[], run!(create)).needs(Needs::Database),
         Command::new("FT.DROPINDEX", -2, "index [DD]", "Drops an index of hashes. DD also deletes the hashes.",
             &[Write, NoMulti], &[], run!(drop_index)).needs(Needs::Database),
         Command::new("FT.INFO", 2, "index", "Returns the definition and statistics of an index of hashes.",

@@ -22,6 +22,7 @@ use kvs::limits::{PARTITION_BYTES_MAX, check_partition};
 use kvs::{Database, DbaError, Files};
 use kvs_frontend::access::is_internal;
 use kvs_frontend::access::users::{Denied, User};
+use kvs_frontend::cluster::is_standby;
 use kvs_transfer::rdb::follow::uses_database_0_or;
 use tokio::time::{Instant, sleep};
 
@@ -154,6 +155,9 @@ async fn move_all(
         let (key, started, mut backoff) = (key?, Instant::now(), Backoff::from_millis(1, 100));
         // Several nodes may move the same key, and all but one get a conflict.
         while let Err(error) = Box::pin(move_key(server, target, &key)).await {
+            if is_standby(&server.kvs) {
+                return Err(error);
+            }
             if !backoff.wait_within(started, RETRY_MAX).await {
                 let (key, error) = (shown(&key), error.text());
                 return Err(ErrorReply::unavailable(format!(
@@ -175,6 +179,9 @@ async fn move_key(server: &Arc<Server>, target: Database, key: &[u8]) -> Command
         && check_partition(&target.qualify(key)).is_ok();
     if can_move && server.kvs.entities().type_of(key).await?.is_some_and(|kind| kind != Files::TYPE)
     {
+        if is_standby(&server.kvs) {
+            return Err(still_moving());
+        }
         let call = Call::new(server.clone(), None, Protocol::Resp2, target, User::full());
         let moved = target.qualify(key);
         if !move_stored(&call, key, moved.clone()).await?
@@ -215,7 +222,8 @@ pub(crate) fn run_moves(server: Arc<Server>) -> Background {
     Background::run(async move {
         loop {
             server.settings.until(|it| it.phase != MovePhase::Idle).await;
-            if server.is_first_port().await {
+            // A standby gets the primary's steps, and continues the move after a promotion.
+            if !is_standby(&server.kvs) && server.is_first_port().await {
                 let Err(error) = step(&server).await else { continue };
                 tracing::warn!(
                     error = error.text(),

@@ -2,7 +2,7 @@
 //!
 //! A connection adds the checks of its own state, such as whether the client has logged in.
 
-use kvs::Database;
+use kvs::{Database, DbaError};
 use kvs_frontend::access::users::refusals::{Context, Reason, Refusal};
 use kvs_frontend::access::users::{Denied, User};
 use kvs_frontend::port::RedisStrings;
@@ -26,17 +26,19 @@ enum Check {
     Scripts,
     /// The request stays in its database.
     Database,
+    /// The request is not a write to a standby. The store would refuse that too, but only once it changes something.
+    Standby,
 }
 
 /// Returns the checks of each origin, in order.
 const fn checks(origin: Origin) -> &'static [Check] {
     use Check::*;
     match origin {
-        Origin::Client => &[Arity, ReadOnly, Rights, Ordering, Scripts, Database],
+        Origin::Client => &[Arity, ReadOnly, Rights, Ordering, Scripts, Database, Standby],
         // The client's node has checked these. It may run another release, with other commands and settings.
         Origin::Pipeline => &[Arity, Offered],
         Origin::Transaction => &[Arity, Offered, Scripts],
-        Origin::Script => &[Arity, Offered, ReadOnly, Rights, Database],
+        Origin::Script => &[Arity, Offered, ReadOnly, Rights, Database, Standby],
         Origin::Import => &[Offered, Arity, Rights, Database],
     }
 }
@@ -93,6 +95,9 @@ impl<'a> Sender<'a> {
             }
             Check::Scripts if command.has(Flag::RunsScript) => server.scripts.check_enabled(),
             Check::Database => database::check(database, command, request),
+            Check::Standby if server.is_refused_by_standby(command, request) => {
+                Err(DbaError::Standby.into())
+            }
             _ => Ok(()),
         })
     }

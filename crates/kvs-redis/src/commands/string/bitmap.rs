@@ -263,7 +263,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(bitcount)),
         Command::new("BITFIELD", -2,
             "key [GET type offset|SET type offset value|INCRBY type offset increment|OVERFLOW mode…]",
-            "Reads and writes integers at bit offsets.", &[Write, DenyOom, Ordered, ComparesKey],
+            "Reads and writes integers at bit offsets.", &[Write, DenyOom, Ordered, ComparesKey, TriedOnStandby],
             &[key(1, &[RW, Access, Update]).variable_flags(bitfield_key_flags)], run!(bitfield)),
         Command::new("BITFIELD_RO", -2, "key [GET type offset…]", "Reads integers at bit offsets.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(bitfield)),
