@@ -281,6 +281,12 @@ impl Connection {
         self.query(&cmd("RING.BACKUPS"), false).await
     }
 
+    /// Promotes a standby. Returns the result as JSON, or `None` while the promotion is in progress.
+    #[doc(hidden)]
+    pub async fn promote(&self, options: &[String]) -> Result<Option<String>> {
+        self.query(cmd("RING.PROMOTE").arg(options), true).await
+    }
+
     /// Returns the load of all nodes, and the `count` hottest and biggest keys, as JSON.
     ///
     /// ```no_run

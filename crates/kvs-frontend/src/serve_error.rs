@@ -39,6 +39,9 @@ pub enum ServeError {
     /// The settings or credentials for the S3 destination of scheduled backups are missing or invalid.
     #[error("cannot use the destination of scheduled backups")]
     BackupDestination(#[source] Box<Failure>),
+    /// The cluster can't become a standby, for example because it has data, or the S3 settings are invalid.
+    #[error("cannot start as a standby: {0}")]
+    Standby(String),
     /// The store is a client of other servers.
     #[error("only an embedded store or a cluster node can be served, not a client connection")]
     RemoteStore,

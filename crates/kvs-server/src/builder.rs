@@ -10,7 +10,7 @@ use kvs_frontend::port::Shared;
 use kvs_frontend::status::Member;
 use kvs_frontend::{Security, ServeError};
 
-use crate::backups::{BackupSchedule, Scheduler};
+use crate::backups::{BackupSchedule, Scheduler, StandbyOptions};
 
 /// The options of a [`Server`], which has only the ports and the schedule that are set here.
 ///
@@ -42,6 +42,7 @@ struct Options {
     security: Security,
     users_dir: Option<PathBuf>,
     backups: Option<BackupSchedule>,
+    standby: Option<StandbyOptions>,
 }
 
 impl<Store> Builder<Store> {
@@ -94,10 +95,30 @@ impl<Store> Builder<Store> {
         self
     }
 
+    /// Makes an empty cluster a standby, which follows the continuous backup of another. Give every node the same options.
+    ///
+    /// A standby serves reads, and refuses writes until `kvs dump promote`. Its own [backups](Self::backups) start then. A promoted
+    /// cluster ignores these options.
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// use kvs_server::{ServeError, Server, StandbyOptions};
+    ///
+    /// let builder = Server::builder(kvs::Kvs::memory()).standby(StandbyOptions::of("backups")?);
+    /// // The store must be a cluster node.
+    /// assert!(matches!(builder.start().await, Err(ServeError::Standby(_))));
+    /// # Ok(()) }
+    /// ```
+    pub fn standby(mut self, options: StandbyOptions) -> Self {
+        self.options.standby = Some(options);
+        self
+    }
+
     /// Opens only the HTTP port, which needs no store.
     pub(crate) async fn open(self) -> Result<Starting, ServeError> {
         let options = self.options;
         options.backups.as_ref().map_or(Ok(()), BackupSchedule::check_destination)?;
+        options.standby.as_ref().map_or(Ok(()), StandbyOptions::check_location)?;
         if options.sentinel_address.is_some() && options.redis_address.is_none() {
             return Err(ServeError::InvalidOption {
                 option: "redis_sentinel",
@@ -122,7 +143,7 @@ impl Builder {
     ///
     /// # Errors
     /// Fails if an option is invalid, if an address can't be bound, or if it is not a loopback address and no password is
-    /// set. No port stays open after a failure.
+    /// set. A new standby fails if its cluster has data. No port stays open after a failure.
     pub async fn start(self) -> Result<Server, ServeError> {
         let kvs = self.store.clone();
         let name = kvs.node().and_then(|it| Some(it.layout()?.member(it.id())?.name.clone()));
@@ -159,7 +180,8 @@ impl Starting {
         let Self { mut options, shared, .. } = self;
         options.redis.sentinel |= options.sentinel_address.is_some();
         let users = shared.follow_users(&kvs).await?;
-        let (scheduler, backups) = Scheduler::start(&kvs, options.backups, node_name);
+        let (scheduler, backups) =
+            Scheduler::start(&kvs, options.backups, options.standby, node_name).await?;
         let member = Member(kvs.clone(), backups);
         let redis = match options.redis_address {
             Some(at) => {

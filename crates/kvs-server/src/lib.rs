@@ -52,7 +52,7 @@ mod signals;
 pub use kvs_transfer::location::S3Options;
 #[cfg(feature = "server")]
 pub use {
-    backups::{BackupSchedule, ScheduleError},
+    backups::{BackupSchedule, ScheduleError, StandbyOptions},
     builder::{Builder, Server},
     kvs_http::{Options as HttpOptions, install_metrics},
     kvs_redis::{Options as RedisOptions, RedisStrings, Security, ServeError},

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kvs::archive::shipping::{Shipper, Standby};
 use kvs::internal::BACKUP_STATE;
 use kvs::{DbaError, Kvs, Raw, Register};
 use kvs_macros::boxed;
@@ -17,6 +18,7 @@ use tokio::time::{sleep, timeout};
 use utoipa::ToSchema;
 
 use super::Node;
+use super::shipping::{ContinuousBackup, StandbyStatus};
 use crate::cluster::may_exist;
 
 /// How long a status request waits for the cluster before it uses the state that this node last saw.
@@ -45,12 +47,18 @@ pub struct BackupStatus {
     pub last_failure: Option<FailedBackup>,
     /// The number of failed attempts since the last good backup.
     pub failures: u32,
-    /// When the next attempt is due. Null without a schedule, and while a backup is running.
+    /// When the next attempt is due. Null without a schedule, on a standby, and while a backup is running.
     #[schema(required)]
     pub next_ms: Option<u64>,
     /// Why old backups could not be deleted. Null if the last attempt succeeded.
     #[schema(required)]
     pub retention_failure: Option<FailedBackup>,
+    /// Absent without a continuous backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub continuous: Option<ContinuousBackup>,
+    /// Absent unless the cluster is a standby.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyStatus>,
 }
 
 /// A node's backup settings.
@@ -122,17 +130,26 @@ impl BackupState {
     /// Returns when the next attempt is due, which may be in the past. Time is divided into slots of `every_ms` that
     /// start at the Unix epoch, and each slot gets one good backup. A backup that started before `restored_ms` is outdated.
     pub fn due_ms(&self, every_ms: u64, now_ms: u64, restored_ms: u64) -> u64 {
-        let is_plausible = |ms: &u64| *ms <= now_ms + CLOCK_SKEW_MAX_MS;
-        let good = self.last_good.as_ref().map(|good| good.started_ms).filter(is_plausible);
-        let scheduled = good.map(|ms| {
+        let scheduled = self.last_good_ms(now_ms).map(|ms| {
             let next_slot = (ms / every_ms + 1).saturating_mul(every_ms);
             if ms < restored_ms { next_slot.min(restored_ms + AFTER_RESTORE_MS) } else { next_slot }
         });
-        let failed = self.last_failure.as_ref().map(|failure| failure.at_ms).filter(is_plausible);
+        scheduled.unwrap_or(0).max(self.earliest_ms(every_ms, now_ms))
+    }
+
+    /// Returns the earliest time for any attempt, scheduled or not.
+    pub fn earliest_ms(&self, every_ms: u64, now_ms: u64) -> u64 {
+        // Archives that start in the same second would have the same name.
+        let next_second = self.last_good_ms(now_ms).map(|ms| (ms / 1_000 + 1) * 1_000);
+        let failed = self.last_failure.as_ref().and_then(|it| plausible(it.at_ms, now_ms));
         let retry = failed.zip(self.failures.checked_sub(1)).map(|(ms, earlier_failures)| {
             ms + (FIRST_BACKOFF_MS << earlier_failures.min(16)).min(BACKOFF_MAX_MS).min(every_ms)
         });
-        scheduled.max(retry).unwrap_or(0)
+        next_second.max(retry).unwrap_or(0)
+    }
+
+    fn last_good_ms(&self, now_ms: u64) -> Option<u64> {
+        plausible(self.last_good.as_ref()?.started_ms, now_ms)
     }
 
     /// Records a good backup, unless a later one is already recorded.
@@ -153,6 +170,11 @@ impl BackupState {
     }
 }
 
+/// Returns a recorded time, unless it came from a wrong clock.
+fn plausible(ms: u64, now_ms: u64) -> Option<u64> {
+    (ms <= now_ms + CLOCK_SKEW_MAX_MS).then_some(ms)
+}
+
 /// A node's handle to the state. Clones share what the node has seen.
 #[derive(Clone)]
 pub struct Backups {
@@ -161,11 +183,27 @@ pub struct Backups {
     newest: Arc<Mutex<BackupState>>,
     /// When this node last saw a restore of all data finish, or 0.
     restored_ms: Arc<AtomicU64>,
+    shipping: Option<Arc<(Shipper, Standby)>>,
 }
 
 impl Backups {
     pub fn new(kvs: Kvs, schedule: Option<BackupSchedule>) -> Self {
-        Self { kvs, schedule, newest: Arc::default(), restored_ms: Arc::default() }
+        Self { kvs, schedule, newest: Arc::default(), restored_ms: Arc::default(), shipping: None }
+    }
+
+    /// Adds the node's parts in log shipping.
+    pub fn with_shipping(self, shipper: Shipper, standby: Standby) -> Self {
+        Self { shipping: Some(Arc::new((shipper, standby))), ..self }
+    }
+
+    /// Returns the handle that promotes the cluster. A port that runs without the rest of the server has none.
+    pub fn standby(&self) -> Option<&Standby> {
+        self.shipping.as_deref().map(|(_, standby)| standby)
+    }
+
+    /// Returns whether the cluster is a standby, which runs no scheduled backups.
+    pub fn is_standby(&self) -> bool {
+        self.kvs.node().and_then(|node| node.layout()).is_some_and(|layout| layout.is_standby())
     }
 
     /// Returns the store's time.
@@ -199,7 +237,9 @@ impl Backups {
     /// Returns the status as this node last saw it.
     pub fn last_seen(&self) -> BackupStatus {
         let (state, now_ms) = (self.remember(None), self.now_ms());
-        let waiting = self.schedule.as_ref().filter(|_| state.claim.is_none());
+        let waiting =
+            self.schedule.as_ref().filter(|_| state.claim.is_none() && !self.is_standby());
+        let continuous = self.shipping.as_deref().and_then(|(shipper, _)| shipper.status());
         BackupStatus {
             schedule: self.schedule.clone(),
             next_ms: waiting.map(|it| self.due_ms(&state, it.every_ms, now_ms).max(now_ms)),
@@ -208,6 +248,8 @@ impl Backups {
             last_failure: state.last_failure,
             failures: state.failures,
             retention_failure: state.retention_failure,
+            continuous: continuous.map(Into::into),
+            standby: self.standby().and_then(Standby::status).map(Into::into),
         }
     }
 
@@ -308,6 +350,15 @@ mod tests {
         assert_eq!(state.due_ms(2_000, now_ms, 0), now_ms + 2_000);
         state.record_good(&good(now_ms));
         assert_eq!((state.failures, state.due_ms(HOUR_MS, now_ms, 0)), (0, 11 * HOUR_MS));
+    }
+
+    #[test]
+    fn an_unscheduled_backup_waits_for_the_next_second_and_the_backoff() {
+        let mut state = BackupState::default();
+        state.record_good(&good(HOUR_MS + 17));
+        assert_eq!(state.earliest_ms(HOUR_MS, HOUR_MS), HOUR_MS + 1_000);
+        state.record_failure(failure(HOUR_MS + 2_000));
+        assert_eq!(state.earliest_ms(HOUR_MS, HOUR_MS), HOUR_MS + 7_000);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 
 use futures_util::future::{BoxFuture, FutureExt, join3};
 use kvs::Kvs;
+use kvs::archive::shipping::StandbyPhase;
 use kvs::cluster::{self, Condition, NodeId, Release, State, Status, StopBlocker};
 use kvs::env::blocking;
 use parking_lot::Mutex;
@@ -77,6 +78,19 @@ impl Member {
     pub fn without_schedule(kvs: Kvs) -> Self {
         Self(kvs.clone(), Backups::new(kvs, None))
     }
+
+    /// Returns a message if the cluster is a standby that is loading a base. The load doesn't wait for readiness.
+    fn loading_warning(&self) -> Option<String> {
+        (self.1.standby()?.status()?.phase == StandbyPhase::Loading).then(|| {
+            "the standby is loading a base, so reads miss keys; see `kvs dump status`".to_owned()
+        })
+    }
+
+    /// Returns a message if the cluster is a standby without data. It is still ready, so it can be deployed before its primary.
+    fn empty_warning(&self) -> Option<String> {
+        let is_empty = self.1.standby()?.status()?.records_ms.is_none();
+        is_empty.then(|| "the standby has no base yet; see `kvs dump status`".to_owned())
+    }
 }
 
 impl Node for Member {
@@ -86,6 +100,7 @@ impl Node for Member {
                 return self.0.ready().await.map_err(|error| error.to_string());
             };
             let problems = node.problems().await.into_iter().map(|problem| problem.to_string());
+            let problems = problems.chain(self.loading_warning());
             let problems: Vec<_> = problems.chain(blocking(open_files_warning).await).collect();
             if problems.is_empty() {
                 return Ok(());
@@ -99,6 +114,7 @@ impl Node for Member {
         async {
             let Some(node) = self.0.node() else { return Ok(()) };
             node.can_serve().await.map_err(|problem| problem.to_string())?;
+            self.loading_warning().or_else(|| self.empty_warning()).map_or(Ok(()), Err)?;
             blocking(open_files_warning).await.map_or(Ok(()), Err)
         }
         .boxed()
@@ -119,12 +135,14 @@ impl Node for Member {
             let entities = Some(EntityStatus::from(node.logs()));
             let (releases, blockers, problems) =
                 join3(node.releases(), node.stop_blockers(), node.problems()).await;
-            let problems = problems.iter().map(ToString::to_string).collect();
+            let problems =
+                problems.iter().map(ToString::to_string).chain(self.loading_warning()).collect();
             let join_warning = node.logs().join_warning().map(str::to_owned);
             json!(RingStatus {
                 entities,
                 join_warning,
                 problems,
+                standby: self.1.is_standby(),
                 ..ring(&status, &releases, &blockers)
             })
         }
@@ -169,6 +187,7 @@ fn ring(
         restore: status.saver.as_ref().filter(|it| it.is_restore()).map(ToString::to_string),
         warning: status.warning.map(str::to_owned).or_else(|| status.zone_warning.clone()),
         join_warning: None,
+        standby: false,
         buckets: Some(status.buckets),
         groups: Some(status.has_groups),
         members: status

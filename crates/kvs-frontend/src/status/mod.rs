@@ -1,7 +1,7 @@
 //! What a node reports about itself and its cluster.
 //!
 //! - `Node`: the status of the local node, which `Startup` and `Member` implement. `ring_status` and `ring_plan`: reports that both ports return.
-//! - `backups`: the state of scheduled backups.
+//! - `backups`: the state of scheduled backups. `shipping`: the status of a continuous backup and of a standby.
 //! - `diagnostics`: the slow log, the hottest and biggest keys, and the load of all nodes. `usage`: memory and CPU time.
 //! - [`top`]: the reports of `kvs top`. [`size_scan`]: finds the biggest keys. [`printable`]: binary keys as text.
 
@@ -18,6 +18,8 @@ pub mod printable;
 pub mod ring_plan;
 #[cfg(feature = "server")]
 pub mod ring_status;
+#[cfg(feature = "server")]
+pub mod shipping;
 #[cfg(feature = "client")]
 pub mod size_scan;
 pub mod top;

@@ -56,6 +56,9 @@ pub struct RingStatus {
     /// A message about the running or interrupted restore that is blocking writes, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<String>,
+    /// Whether the cluster is a standby, which refuses writes until it is promoted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
     /// A warning about the ring's configuration, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,

@@ -1,4 +1,4 @@
-//! `/v1/backups`: the status of scheduled backups.
+//! `/v1/backups`: the status of backups, and of a standby.
 
 use axum::extract::State;
 use kvs_frontend::status::backups::{self, BackupStatus};
@@ -12,6 +12,6 @@ async fn status(State(app): State<App>) -> ApiResult<Json<BackupStatus>> {
 }
 
 pub(crate) fn routes() -> Vec<Route> {
-    let summary = "Returns the backup schedule, the last good backup and the last failure";
+    let summary = "Returns the status of scheduled and continuous backups, and of a standby";
     vec![Route::get("/v1/backups", "get_backup_status", summary, status).needs(Needs::Inspect)]
 }

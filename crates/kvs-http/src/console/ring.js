@@ -1,7 +1,7 @@
 // The Ring view: the members, their shares of the data and their health.
 
 import { get } from "./api.js";
-import { backupAge } from "./backups.js";
+import { backupAge, shippingFacts } from "./backups.js";
 import { changes } from "./changes.js";
 import { draw, duration, facts, make, panel, update } from "./dom.js";
 import { graphs } from "./graphs.js";
@@ -49,6 +49,7 @@ function overview(ring, backups) {
   return make("div", { class: "ring" }, circle(ring), facts([
     ring.saved_by && ["Writes", make("span", { class: "bad" }, `blocked while ${ring.saved_by} takes a backup`)],
     ring.restore && ["Writes", make("span", { class: "bad" }, ring.restore)],
+    ring.standby && ["Writes", make("span", { class: "fair" }, "refused until this standby is promoted")],
     moving && ["Rebalance", progress(moving)],
     ["Cluster", ring.cluster_name],
     ["Load", `${Math.round(load).toLocaleString()} ops/s`],
@@ -56,6 +57,7 @@ function overview(ring, backups) {
     ["Layout", `version ${ring.layout_version}, ${ring.buckets} buckets`],
     ["Feature level", members.every((member) => member.level > ring.level) ? `${ring.level}; kvs ring upgrade raises it` : String(ring.level)],
     backups && ["Last backup", backupAge(backups)],
+    ...shippingFacts(backups ?? {}),
   ]));
 }
 

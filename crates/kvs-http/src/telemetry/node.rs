@@ -17,7 +17,9 @@ pub(super) async fn update(local: &dyn status::Node) {
         gauge!("kvs_memory_budget_bytes").set(budget.bytes() as f64);
     }
     if let Some(backups) = local.backups() {
-        scheduled_backups(backups.last_seen());
+        let status = backups.last_seen();
+        log_shipping(&status);
+        scheduled_backups(status);
     }
     let Some(node) = kvs.as_ref().and_then(Kvs::node) else { return };
     gauge!("kvs_build_info", "version" => env!("CARGO_PKG_VERSION"),
@@ -69,6 +71,24 @@ fn scheduled_backups(status: BackupStatus) {
     gauge!("kvs_backup_last_size_bytes").set(good.map_or(0, |it| it.size) as f64);
     gauge!("kvs_backup_consecutive_failures").set(status.failures);
     flag("kvs_backup_retention_failing", status.retention_failure.is_some());
+}
+
+fn log_shipping(status: &BackupStatus) {
+    let (backup, standby) = (status.continuous.as_ref(), status.standby.as_ref());
+    flag("kvs_backup_continuous", backup.is_some());
+    flag("kvs_standby", standby.is_some());
+    let (from_ms, until_ms) = backup.and_then(|it| it.from_ms.zip(it.until_ms)).unzip();
+    let gap = backup.and_then(|it| it.gap.as_ref());
+    for (name, ms) in [
+        ("kvs_backup_restorable_from_timestamp_seconds", from_ms),
+        ("kvs_backup_restorable_until_timestamp_seconds", until_ms),
+        ("kvs_backup_lag_seconds", backup.map(|it| it.lag_ms)),
+        ("kvs_backup_last_gap_timestamp_seconds", gap.map(|it| it.at_ms)),
+        ("kvs_standby_lag_seconds", standby.map(|it| it.lag_ms)),
+        ("kvs_standby_delay_seconds", standby.map(|it| it.delay_ms)),
+    ] {
+        gauge!(name).set(ms.unwrap_or(0) as f64 / 1_000.0);
+    }
 }
 
 fn disk(DiskRoom { total, free, reserve, .. }: &DiskRoom) {

@@ -1,64 +1,82 @@
-//! Scheduled backups.
+//! Scheduled and continuous backups, and the standby.
 //!
 //! Every node with a schedule reads the [shared state](kvs_frontend::status::backups) once a second. When a backup is due,
 //! the node that claims it first writes the archive to a local file, verifies it, stores it, records it, and applies
 //! retention. It renews its claim during that work. Another node takes over a claim that is no longer renewed.
 //!
-//! - [`schedule`]: the settings. [`runner`]: claims and attempts. [`retention`]: which archives to delete.
+//! - [`schedule`]: the settings. [`runner`]: claims and results. [`attempt`]: one archive. [`retention`]: which archives to delete.
 //! - [`command`]: a shell command as the destination.
+//! - [`continuous`]: when the [shipped logs](kvs::archive::shipping) need a base. [`standby`]: the settings of a standby.
 
+mod attempt;
 mod command;
+mod continuous;
 mod retention;
 mod runner;
 mod schedule;
+mod standby;
 
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
+use kvs::archive::shipping::{Shipper, Standby};
+use kvs::env::Background;
 use kvs::{Kvs, env};
+use kvs_frontend::ServeError;
+use kvs_frontend::message::one_line;
 use kvs_frontend::port::shutdown::stopped;
 use kvs_frontend::status::backups::Backups;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
+use continuous::Chain;
 use runner::Runner;
 pub use schedule::{BackupSchedule, ScheduleError};
+pub use standby::StandbyOptions;
 
 /// How long a shutdown waits for a running backup to abort its upload and release its claim.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a node without a schedule reads the state, for its metrics.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The background task of scheduled backups. Dropping it cancels the task.
+/// The background tasks of backups and of a standby. Dropping it cancels them.
 pub(crate) struct Scheduler {
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
+    _shipping: Background,
 }
 
 impl Scheduler {
-    /// Starts the task, and returns it with the handle through which the front ends read the state.
-    pub(crate) fn start(
+    /// Starts the tasks, and returns them with the handle through which the front ends read the state. Call it before clients can
+    /// write, because only an empty cluster can become a standby.
+    pub(crate) async fn start(
         kvs: &Kvs,
         schedule: Option<BackupSchedule>,
+        standby: Option<StandbyOptions>,
         node: String,
-    ) -> (Self, Backups) {
-        let backups = Backups::new(kvs.clone(), schedule.as_ref().map(BackupSchedule::summary));
+    ) -> Result<(Self, Backups), ServeError> {
+        let repository =
+            schedule.as_ref().map_or(Ok(None), |it| continuous::destination(kvs, it))?;
+        let config = standby.map(|options| options.into_config(kvs)).transpose()?;
+        let standby = Standby::start(kvs, config).await;
+        let standby = standby.map_err(|error| ServeError::Standby(one_line(&error)))?;
+        let shipper = Shipper::new(kvs, repository);
+        let backups = Backups::new(kvs.clone(), schedule.as_ref().map(BackupSchedule::summary))
+            .with_shipping(shipper.clone(), standby.clone());
         let (stop, stopping) = watch::channel(false);
         let task = match schedule {
             Some(schedule) => {
-                let runner = Runner { kvs: kvs.clone(), backups: backups.clone(), schedule, node };
-                let backups = backups.clone();
-                env::spawn(async move {
-                    tokio::select! {
-                        biased;
-                        () = runner.run(stopping) => {}
-                        () = backups.watch_restores() => {}
-                    }
-                })
+                let chain = schedule.is_continuous.then(|| Chain::new(shipper.clone()));
+                let (kvs, backups) = (kvs.clone(), backups.clone());
+                env::spawn(run(Runner { kvs, backups, schedule, chain, node }, stopping))
             }
             None => env::spawn(observe(backups.clone(), stopping)),
         };
-        (Self { stop, task }, backups)
+        let shipping = Background::run(async move {
+            tokio::join!(standby.run(), shipper.run());
+        });
+        Ok((Self { stop, task, _shipping: shipping }, backups))
     }
 
     /// Stops a running backup, and lets another node start one at once.
@@ -71,6 +89,17 @@ impl Scheduler {
 impl Drop for Scheduler {
     fn drop(&mut self) {
         self.task.abort();
+    }
+}
+
+/// Runs a schedule, and watches for the events that make a backup due early.
+async fn run(runner: Runner, stop: watch::Receiver<bool>) {
+    let chain = OptionFuture::from(runner.chain.as_ref().map(|it| it.watch(&runner.backups)));
+    tokio::select! {
+        biased;
+        () = runner.run(stop) => {}
+        () = runner.backups.watch_restores() => {}
+        Some(()) = chain => {}
     }
 }
 

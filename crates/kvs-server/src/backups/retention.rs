@@ -5,12 +5,14 @@
 
 use kvs_transfer::location::name::BackupName;
 
-/// Returns the `files` to delete so that `keep` backups remain, counting `new`.
+/// Returns the `files` to delete so that `keep` backups remain, counting `new`. The newest `keep` of the continuous backup's `bases`
+/// remain too, however many other archives have followed them.
 ///
 /// Only older backups of the same cluster, by name and id, are candidates. So a cluster that starts empty after a
 /// disaster never deletes its predecessor's backups. Unfinished copies that a crash left behind are always deleted.
 pub(super) fn obsolete(
     files: impl IntoIterator<Item = String>,
+    bases: &[String],
     new: &BackupName,
     keep: u32,
 ) -> Vec<String> {
@@ -25,7 +27,11 @@ pub(super) fn obsolete(
         .partition(|file| file.ends_with(".zip"));
     // These names differ only in their times, which sort like strings.
     complete.sort_unstable();
-    complete.truncate((complete.len() + 1).saturating_sub(keep as usize));
+    complete.push(new.to_string());
+    let newest_bases = complete.iter().rev().filter(|file| bases.contains(file));
+    let kept_bases = Vec::from_iter(newest_bases.take(keep as usize).cloned());
+    complete.truncate(complete.len().saturating_sub(keep as usize));
+    complete.retain(|file| !kept_bases.contains(file));
     [complete, unfinished].concat()
 }
 
@@ -33,9 +39,23 @@ pub(super) fn obsolete(
 mod tests {
     use super::*;
 
+    fn own(day: u8) -> String {
+        format!("kvs-aaaaaaaaaaaa-202601{day:02}T000000Z.zip")
+    }
+
+    #[test]
+    fn other_archives_do_not_displace_bases() {
+        let new = BackupName::parse(&own(6)).unwrap();
+        for (bases, days) in
+            [([1, 2, 3], &[1, 4][..]), ([1, 2, 6], &[1, 3, 4]), ([4, 5, 6], &[1, 2, 3, 4])]
+        {
+            let expected: Vec<_> = days.iter().copied().map(own).collect();
+            assert_eq!(obsolete((1..=6).map(own), &bases.map(own), &new, 2), expected);
+        }
+    }
+
     #[test]
     fn only_older_backups_of_the_same_cluster_are_deleted() {
-        let own = |day: u8| format!("kvs-aaaaaaaaaaaa-202601{day:02}T000000Z.zip");
         let others = [
             "kvs-bbbbbbbbbbbb-20250101T000000Z.zip",
             "eu-kvs-aaaaaaaaaaaa-20250101T000000Z.zip",
@@ -49,7 +69,7 @@ mod tests {
         let new = BackupName::parse(&own(5)).unwrap();
         for (keep, days) in [(1, &[1, 2, 3][..]), (3, &[1]), (4, &[]), (100, &[])] {
             let expected: Vec<_> = days.iter().copied().map(own).chain([partial.clone()]).collect();
-            assert_eq!(obsolete(files.clone(), &new, keep), expected, "{keep}");
+            assert_eq!(obsolete(files.clone(), &[], &new, keep), expected, "{keep}");
         }
     }
 }

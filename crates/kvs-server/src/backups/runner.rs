@@ -1,14 +1,10 @@
 //! Claims the backups that are due, and runs them.
 
-use std::fmt::Display;
-use std::io;
-use std::path::PathBuf;
-use std::pin::pin;
 use std::time::Duration;
 
-use kvs::archive::ArchiveError;
+use kvs::archive::shipping::Shipper;
 use kvs::cluster::ClusterId;
-use kvs::env::{Env, blocking};
+use kvs::env::Env;
 use kvs::{DbaError, Kvs};
 use kvs_frontend::error::Result;
 use kvs_frontend::message::one_line;
@@ -17,13 +13,15 @@ use kvs_frontend::status::backups::{
     BackupState, Backups, Claim, FailedBackup, GoodBackup, RunningBackup,
 };
 use kvs_transfer::location::name::BackupName;
-use kvs_transfer::location::{Location, local, until};
+use kvs_transfer::location::{Location, shipping_failure};
 use metrics::counter;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::attempt::{Attempt, Stored};
+use super::continuous::{Chain, lacks_snapshots};
+use super::retention;
 use super::schedule::{BackupSchedule, Destination};
-use super::{command, retention};
 
 /// The log target, which operators' filters may name.
 const TARGET: &str = "kvs::serve::backups::runner";
@@ -45,6 +43,8 @@ pub(super) struct Runner {
     pub(super) kvs: Kvs,
     pub(super) backups: Backups,
     pub(super) schedule: BackupSchedule,
+    /// `None` unless the schedule is continuous.
+    pub(super) chain: Option<Chain>,
     /// This node's name.
     pub(super) node: String,
 }
@@ -68,20 +68,10 @@ impl ClaimTimer {
     }
 }
 
-/// A file that is deleted on drop.
-struct StagedFile(PathBuf);
-
-impl Drop for StagedFile {
-    fn drop(&mut self) {
-        // If the file remains, this node deletes it at its next backup or restart.
-        let _ = std::fs::remove_file(&self.0);
-    }
-}
-
 impl Runner {
     /// Polls the state at the start of every second, until `stop` is set.
-    pub(super) async fn run(self, mut stop: watch::Receiver<bool>) {
-        if self.kvs.node().is_some_and(|it| matches!(it.store().engine_name(), "fs" | "leveldb")) {
+    pub(super) async fn run(&self, mut stop: watch::Receiver<bool>) {
+        if lacks_snapshots(&self.kvs) {
             tracing::warn!(
                 target: TARGET,
                 "this backend has no snapshots, so scheduled backups are not point-in-time"
@@ -104,7 +94,7 @@ impl Runner {
             };
             errors = if claimed.is_err() { errors + 1 } else { 0 };
             match claimed {
-                Ok(Some(claim)) => Box::pin(self.back_up(&claim, &mut stop)).await,
+                Ok(Some(attempt)) => Box::pin(self.back_up(&attempt, &mut stop)).await,
                 Err(error) if errors % POLLS_PER_WARNING == 5 => {
                     tracing::warn!(target: TARGET, %error, "scheduled backups are waiting for the cluster");
                 }
@@ -113,11 +103,20 @@ impl Runner {
         }
     }
 
+    /// Returns the shipper if the schedule is continuous.
+    pub(super) fn shipper(&self) -> Option<&Shipper> {
+        self.chain.as_ref().map(|chain| &chain.shipper)
+    }
+
     /// Claims a backup if one is due and no live node is running it.
-    async fn claim(&self, timer: &mut ClaimTimer) -> Result<Option<Claim>, DbaError> {
+    async fn claim(&self, timer: &mut ClaimTimer) -> Result<Option<Attempt>, DbaError> {
+        if self.backups.is_standby() {
+            return Ok(None);
+        }
         let id = Env::system().random.next_u64();
         let claim = |state: &mut BackupState| {
             let now_ms = self.backups.now_ms();
+            let is_scheduled = now_ms >= self.backups.due_ms(state, self.schedule.every_ms, now_ms);
             if let Some(lapsed) = state.claim.take_if(|claim| timer.has_lapsed(claim)) {
                 self.delete_staged(lapsed.id);
                 let error = "the node stopped responding during the backup".to_owned();
@@ -126,26 +125,33 @@ impl Runner {
                     at_ms: now_ms,
                     error,
                 });
-            } else if state.claim.is_some() || now_ms < self.due_ms(state, now_ms) {
+            } else if state.claim.is_some() || !self.is_due(state, now_ms) {
                 return None;
             }
             let backup = RunningBackup { node: self.node.clone(), started_ms: now_ms };
             state.claim = Some(Claim { id, renewals: 0, backup });
-            state.claim.clone()
+            state.claim.clone().map(|claim| Attempt { claim, is_scheduled })
         };
         self.backups.update(claim).await
     }
 
-    /// Returns when this node may start the next attempt.
-    fn due_ms(&self, state: &BackupState, now_ms: u64) -> u64 {
+    /// Returns whether this node may start an attempt.
+    fn is_due(&self, state: &BackupState, now_ms: u64) -> bool {
+        let every_ms = self.schedule.every_ms;
+        let due_ms = match &self.chain {
+            Some(chain) if chain.is_awaited() => return false,
+            Some(chain) if chain.wants_base(state) => state.earliest_ms(every_ms, now_ms),
+            _ => self.backups.due_ms(state, every_ms, now_ms),
+        };
         let has_failed_here = state.failures > 0
             && state.last_failure.as_ref().is_some_and(|it| it.node == self.node);
         let delay_ms = if has_failed_here { YIELD_MS } else { 0 };
-        self.backups.due_ms(state, self.schedule.every_ms, now_ms).saturating_add(delay_ms)
+        now_ms >= due_ms.saturating_add(delay_ms)
     }
 
     /// Runs a claimed backup, records its result, and applies retention.
-    async fn back_up(&self, claim: &Claim, stop: &mut watch::Receiver<bool>) {
+    async fn back_up(&self, attempt: &Attempt, stop: &mut watch::Receiver<bool>) {
+        let claim = &attempt.claim;
         let Some(name) = self.name(claim.backup.started_ms) else { return };
         let mut interruption = None;
         let interrupted = async {
@@ -156,9 +162,9 @@ impl Runner {
                 () = self.renew(claim.id) => Interruption::TakenOver,
             });
         };
-        let attempt = self.attempt(&name, claim, interrupted).await;
-        let error = match (attempt, interruption) {
-            (Ok((good, omission)), _) => {
+        let stored = self.attempt(&name, attempt, interrupted).await;
+        let error = match (stored, interruption) {
+            (Ok(Stored { good, omission, base_error }), _) => {
                 tracing::info!(
                     target: TARGET,
                     archive = good.location,
@@ -167,7 +173,9 @@ impl Runner {
                     "backup stored"
                 );
                 let Some(omission) = omission else {
-                    self.release(claim.id, |state| state.record_good(&good)).await;
+                    let error = base_error
+                        .map(|it| format!("{} is only an ordinary archive: {it}", good.location));
+                    self.record(claim.id, Some(&good), error).await;
                     return self.apply_retention(&name, stop).await;
                 };
                 // Retention would delete the archives that still have those keys, so this counts as a failure.
@@ -186,16 +194,29 @@ impl Runner {
             }
             (Err(error), None) => one_line(&error),
         };
-        tracing::error!(target: TARGET, %error, "backup failed; it will be retried");
-        counter!("kvs_backup_failures_total").increment(1);
-        let failure = FailedBackup { node: self.node.clone(), at_ms: self.backups.now_ms(), error };
+        self.record(claim.id, None, Some(error)).await;
+    }
+
+    /// Records the result of the claim `id`, and releases it. A good archive that has not become a base also has an error.
+    async fn record(&self, id: u64, good: Option<&GoodBackup>, error: Option<String>) {
+        if let Some(error) = &error {
+            tracing::error!(target: TARGET, %error, "backup failed; it will be retried");
+            counter!("kvs_backup_failures_total").increment(1);
+        }
+        let at_ms = self.backups.now_ms();
+        let failure = error.map(|error| FailedBackup { node: self.node.clone(), at_ms, error });
         let record = |state: &mut BackupState| {
+            if let Some(good) = good {
+                state.record_good(good);
+            }
             // A repeated call must not count the failure twice.
-            if state.claim_of(claim.id).is_some() {
+            if let Some(failure) = &failure
+                && state.claim_of(id).is_some()
+            {
                 state.record_failure(failure.clone());
             }
         };
-        self.release(claim.id, record).await;
+        self.release(id, record).await;
     }
 
     /// Names the backup that starts at `started_ms`. Returns `None` if this node doesn't know its cluster yet.
@@ -210,70 +231,6 @@ impl Runner {
         let last = self.backups.last_seen().last_good;
         let last = last.and_then(|good| BackupName::parse(good.location.rsplit('/').next()?));
         Some(BackupName { time: first.time, ..last.unwrap_or(first) })
-    }
-
-    /// Writes, verifies and stores one archive, unless `stop` completes first. Also returns the keys that it lacks, if any.
-    async fn attempt(
-        &self,
-        name: &BackupName,
-        claim: &Claim,
-        stop: impl Future<Output = ()>,
-    ) -> io::Result<(GoodBackup, Option<String>)> {
-        let (mut stop, name) = (pin!(stop), name.to_string());
-        // An embedded store has no node id, but it finds the claim again after a crash.
-        let staged = StagedFile(match self.kvs.node() {
-            Some(node) => self.staging_path(node.id()),
-            None => self.staging_path(claim.id),
-        });
-        let (rows, size, omission) = until(stop.as_mut(), self.write(&staged)).await?;
-        let location = match &self.schedule.to {
-            Destination::Directory { location, .. } => {
-                let location = location.join(&name);
-                let reserve = self.kvs.reserve_guard().await.map_err(io::Error::other)?;
-                let stored = location.store(&staged.0, &self.schedule.s3, reserve, stop).await;
-                stored.map_err(|failure| io::Error::other(one_line(&failure)))?;
-                location.to_string()
-            }
-            Destination::Command(line) => {
-                until(stop, command::send(&staged.0, line, &name)).await?;
-                name
-            }
-        };
-        let (started_ms, finished_ms) = (claim.backup.started_ms, self.backups.now_ms());
-        Ok((
-            GoodBackup { location, node: self.node.clone(), started_ms, finished_ms, size, rows },
-            omission,
-        ))
-    }
-
-    /// Returns the file in which the node or claim `id` writes an archive. Several stores may share the directory.
-    fn staging_path(&self, id: impl Display) -> PathBuf {
-        self.schedule.staging_dir.join(format!(".scheduled-{id}.zip"))
-    }
-
-    /// Deletes the archive, finished or not, that the node or claim `id` left behind.
-    fn delete_staged(&self, id: impl Display) {
-        let staged = self.staging_path(id);
-        drop([staged.with_extension("zip.partial"), staged].map(StagedFile));
-    }
-
-    /// Writes and verifies the archive, without ever blocking writes. Returns its numbers of rows and bytes, and the keys that it lacks.
-    async fn write(&self, StagedFile(path): &StagedFile) -> io::Result<(u64, u64, Option<String>)> {
-        let dir = self.schedule.staging_dir.clone();
-        blocking(move || kvs::env::private::create_dir_all(&dir)).await.map_err(|error| {
-            io::Error::other(format!(
-                "cannot create {}: {error}",
-                self.schedule.staging_dir.display()
-            ))
-        })?;
-        let (rows, omission) = match self.kvs.save_online(path.clone(), |_| {}).await {
-            Err(kvs::Error::Archive(ArchiveError::Incomplete { rows, keys, .. })) => {
-                (rows, Some(keys))
-            }
-            saved => (saved.map_err(io::Error::other)?, None),
-        };
-        local::verify(path.clone()).await?;
-        Ok((rows, std::fs::metadata(path)?.len(), omission))
     }
 
     /// Renews the claim `id`, and returns once it is lost. A cluster that doesn't answer doesn't stop the backup.
@@ -333,8 +290,15 @@ impl Runner {
 
     async fn delete_obsolete(&self, dir: &Location, new: &BackupName, keep: u32) -> Result {
         let files = dir.list(&self.schedule.s3).await?;
-        let obsolete = retention::obsolete(files.into_iter().map(|file| file.name), new, keep);
-        dir.delete(obsolete, &self.schedule.s3).await
+        let bases = match self.shipper() {
+            Some(shipper) => shipper.base_archives().await.map_err(shipping_failure)?,
+            None => Vec::new(),
+        };
+        let obsolete =
+            retention::obsolete(files.into_iter().map(|file| file.name), &bases, new, keep);
+        dir.delete(obsolete, &self.schedule.s3).await?;
+        let Some(shipper) = self.shipper() else { return Ok(()) };
+        shipper.prune().await.map_err(shipping_failure)
     }
 }
 
@@ -361,10 +325,10 @@ mod tests {
         let (dir, kvs) = (tempfile::tempdir().unwrap(), Kvs::memory());
         let schedule = BackupSchedule::to_command("cat").unwrap().staging_dir(dir.path());
         let backups = Backups::new(kvs.clone(), None);
-        let runner = Runner { kvs, backups, schedule, node: String::new() };
+        let runner = Runner { kvs, backups, schedule, chain: None, node: String::new() };
         let mut timer = ClaimTimer::default();
         let crashed = runner.claim(&mut timer).await.unwrap().unwrap();
-        let staged = runner.staging_path(crashed.id);
+        let staged = runner.staging_path(crashed.claim.id);
         std::fs::write(&staged, "").unwrap();
         assert!(runner.claim(&mut timer).await.unwrap().is_none() && staged.exists());
         sleep(CLAIM_TIMEOUT).await;

@@ -23,6 +23,7 @@ use kvs_transfer::location::{Location, S3Options};
 pub struct BackupSchedule {
     pub(super) to: Destination,
     pub(super) every_ms: u64,
+    pub(crate) is_continuous: bool,
     pub(super) timeout: Duration,
     pub(super) s3: S3Options,
     pub(super) staging_dir: PathBuf,
@@ -39,7 +40,7 @@ pub(super) enum Destination {
     Command(String),
 }
 
-/// Why a setting of a [`BackupSchedule`] was rejected.
+/// Why a setting of a [`BackupSchedule`] or of [`StandbyOptions`](crate::StandbyOptions) was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ScheduleError {
@@ -58,6 +59,18 @@ pub enum ScheduleError {
     /// The number of backups to keep was set for a command.
     #[error("old backups cannot be deleted, because only the command knows where they are")]
     KeepWithCommand,
+    /// A continuous backup was requested for a command.
+    #[error("a continuous backup needs a directory or S3, not a command")]
+    ContinuousWithCommand,
+}
+
+/// Parses an S3 prefix, or a directory that need not exist yet.
+pub(super) fn parse_directory(path: PathBuf) -> Option<Location> {
+    Location::parse(path).ok().filter(|it| match it {
+        Location::Path(path) => !path.as_os_str().is_empty() && (path.is_dir() || !path.exists()),
+        Location::S3 { .. } => true,
+        Location::Stdio => false,
+    })
 }
 
 impl BackupSchedule {
@@ -67,14 +80,7 @@ impl BackupSchedule {
     /// # Errors
     /// [`ScheduleError::Destination`].
     pub fn to(destination: impl Into<PathBuf>) -> Result<Self, ScheduleError> {
-        let location = Location::parse(destination.into()).ok().filter(|it| match it {
-            Location::Path(path) => {
-                !path.as_os_str().is_empty() && (path.is_dir() || !path.exists())
-            }
-            Location::S3 { .. } => true,
-            Location::Stdio => false,
-        });
-        let location = location.ok_or(ScheduleError::Destination)?;
+        let location = parse_directory(destination.into()).ok_or(ScheduleError::Destination)?;
         Ok(Self::daily(Destination::Directory { location, keep: 7 }))
     }
 
@@ -93,6 +99,7 @@ impl BackupSchedule {
         Self {
             to,
             every_ms: 24 * 3_600_000,
+            is_continuous: false,
             timeout: Duration::from_secs(12 * 3_600),
             s3: S3Options::default(),
             staging_dir: "archives".into(),
@@ -122,6 +129,29 @@ impl BackupSchedule {
             Destination::Directory { keep, .. } => *keep = count,
         }
         Ok(self)
+    }
+
+    /// Also ships the logs every few seconds, so that the store can be restored to any time, and a [standby](crate::StandbyOptions)
+    /// can follow it. The scheduled archives are the bases to which the logs are applied.
+    ///
+    /// The store must be a cluster node with a backend that has snapshots, and all nodes must reach the same destination.
+    ///
+    /// ```
+    /// use kvs_server::{BackupSchedule, ScheduleError};
+    ///
+    /// let schedule = BackupSchedule::to("s3://backups/kvs")?.continuous()?;
+    /// let piped = BackupSchedule::to_command("cat > last.zip")?.continuous();
+    /// assert_eq!(piped.err(), Some(ScheduleError::ContinuousWithCommand));
+    /// # Ok::<(), ScheduleError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`ScheduleError::ContinuousWithCommand`].
+    pub fn continuous(self) -> Result<Self, ScheduleError> {
+        match self.to {
+            Destination::Command(_) => Err(ScheduleError::ContinuousWithCommand),
+            Destination::Directory { .. } => Ok(Self { is_continuous: true, ..self }),
+        }
     }
 
     /// Sets the time after which a backup is stopped and counts as failed. The default is 12 hours.

@@ -1,13 +1,14 @@
-//! The flags of scheduled backups.
+//! The flags of backups and of a standby.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use clap::builder::BoolishValueParser;
 use kvs_frontend::parse::period::Period;
 use kvs_terminal::paths;
 use kvs_transfer::location::Location;
 
-use crate::backups::{BackupSchedule, ScheduleError};
+use crate::backups::{BackupSchedule, ScheduleError, StandbyOptions};
 use crate::s3_flags::S3Args;
 
 /// The backup options of `kvs serve`.
@@ -26,6 +27,21 @@ pub(crate) struct BackupOptions {
     /// Time after which a scheduled backup is stopped and counts as failed [default: 12h]
     #[arg(long, env = "KVS_BACKUP_TIMEOUT", hide_env_values = true, value_name = "TIME")]
     backup_timeout: Option<Period>,
+    /// Also ship the logs to --backup-to every few seconds, so that you can restore to any time and run a standby [default: false]
+    #[arg(long, env = "KVS_BACKUP_CONTINUOUS", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    backup_continuous: Option<bool>,
+    /// Follow the continuous backup in a directory or under s3://BUCKET/PREFIX, and refuse writes until `kvs dump promote`. Use it
+    /// on all nodes of an empty cluster
+    #[arg(long, env = "KVS_STANDBY_OF", hide_env_values = true, value_name = "LOCATION")]
+    standby_of: Option<String>,
+    /// How far the standby stays behind, e.g. 1h, so that you can stop a mistake before it arrives [default: none]
+    #[arg(long, env = "KVS_STANDBY_DELAY", hide_env_values = true, value_name = "TIME")]
+    standby_delay: Option<Period>,
+    /// ID of the cluster to follow, if --standby-of has the backups of several; `kvs dump list` shows the IDs
+    #[arg(long, env = "KVS_STANDBY_CLUSTER", hide_env_values = true, value_name = "ID")]
+    standby_cluster: Option<String>,
     #[command(flatten)]
     s3: S3Args,
 }
@@ -33,7 +49,11 @@ pub(crate) struct BackupOptions {
 impl BackupOptions {
     /// Validates the options. Returns `None` if there is no schedule.
     pub(super) fn schedule(&self, staging_dir: &Path) -> Result<Option<BackupSchedule>, String> {
+        let is_continuous = self.backup_continuous.unwrap_or_default();
         let Some(to) = &self.backup_to else {
+            if is_continuous {
+                return Err("--backup-continuous requires --backup-to".to_owned());
+            }
             if self.backup_every.or(self.backup_timeout).is_some() || self.backup_keep.is_some() {
                 return Err(
                     "--backup-every, --backup-keep and --backup-timeout require --backup-to"
@@ -57,8 +77,37 @@ impl BackupOptions {
         if let Some(Period(timeout)) = self.backup_timeout {
             schedule = schedule.timeout(timeout);
         }
+        if is_continuous {
+            schedule = schedule.continuous().map_err(explain)?;
+        }
         let schedule = schedule.s3(self.s3.options()).staging_dir(staging_dir);
         Ok(Some(schedule.timeout_flag("--backup-timeout")))
+    }
+
+    /// Validates the options of a standby. Returns `None` if the node is not to be one.
+    pub(super) fn standby(&self, staging_dir: &Path) -> Result<Option<StandbyOptions>, String> {
+        let Some(of) = &self.standby_of else {
+            if self.standby_delay.is_some() || self.standby_cluster.is_some() {
+                return Err("--standby-delay and --standby-cluster require --standby-of".to_owned());
+            }
+            return Ok(None);
+        };
+        let location = expand(of).map_err(|problem| format!("--standby-of: {problem}"))?;
+        let options = StandbyOptions::of(location).ok().filter(|_| !of.starts_with("pipe:"));
+        let mut options =
+            options.ok_or("--standby-of must be a directory or s3://BUCKET/PREFIX")?;
+        if let Some(Period(delay)) = self.standby_delay {
+            options = options.delay(delay);
+        }
+        if let Some(id) = &self.standby_cluster {
+            if id.is_empty() || !id.chars().all(|c| c.is_ascii_hexdigit() || c == '-') {
+                return Err(format!(
+                    "--standby-cluster: {id:?} is not a cluster's ID; `kvs dump list` shows the IDs"
+                ));
+            }
+            options = options.cluster(id);
+        }
+        Ok(Some(options.s3(self.s3.options()).staging_dir(staging_dir)))
     }
 }
 
@@ -68,6 +117,7 @@ fn explain(error: ScheduleError, to: &str) -> String {
         ScheduleError::EmptyCommand => "--backup-to: pipe: must be followed by a command".into(),
         ScheduleError::Interval => format!("--backup-every: {error}"),
         ScheduleError::KeepsNothing => format!("--backup-keep: {error}"),
+        ScheduleError::ContinuousWithCommand => format!("--backup-continuous: {error}"),
         ScheduleError::KeepWithCommand => {
             "--backup-keep cannot be used with pipe:, because only the command knows where the archives are".into()
         }
@@ -98,6 +148,7 @@ mod tests {
     /// Returns the schedule as it is logged.
     fn schedule(flags: &str) -> Result<String, String> {
         let flags = Flags::parse_from(["serve"].into_iter().chain(flags.split_whitespace()));
+        let _standby = flags.options.standby(Path::new("archives"))?;
         let schedule = flags.options.schedule(Path::new("archives"))?;
         Ok(serde_json::to_string(&schedule.as_ref().map(BackupSchedule::summary)).unwrap())
     }
@@ -124,6 +175,11 @@ mod tests {
             ("--backup-to d --backup-keep 0", "at least 1"),
             ("--backup-to pipe:cat --backup-keep 2", "cannot be used with pipe:"),
             ("--backup-to pipe:", "followed by a command"),
+            ("--backup-continuous", "requires --backup-to"),
+            ("--backup-to pipe:cat --backup-continuous", "not a command"),
+            ("--standby-delay 1h", "require --standby-of"),
+            ("--standby-of pipe:cat", "must be a directory"),
+            ("--standby-of d --standby-cluster kvs", "not a cluster's ID"),
             ("--backup-to=", "is not a directory"),
             ("--backup-to -", "is not a directory"),
             ("--backup-to /dev/null", "is not a directory"),

@@ -8,7 +8,7 @@
 //!
 //! - [`settings`]: the flags. [`values`]: their value types. [`options`]: merges them with the config file.
 //! - [`reload`]: SIGHUP. [`certificates`], [`cluster_keys`]: their files. [`certificate_expiry`]: expiry warnings.
-//! - [`memory`]: the memory budget. [`backups`]: the flags of scheduled backups. [`logging`], [`log_queue`]: the log.
+//! - [`memory`]: the memory budget. [`backups`]: the flags of backups and of a standby. [`logging`], [`log_queue`]: the log.
 
 mod backups;
 mod certificate_expiry;
@@ -152,8 +152,16 @@ pub(crate) async fn run_with(
             return Ok(());
         }
     };
-    let server = starting.serve(kvs.clone(), settings.node_name.clone()).await;
-    let server = server.map_err(explain("--resp-addr"))?;
+    let server = tokio::select! {
+        biased;
+        server = starting.serve(kvs.clone(), settings.node_name.clone()) => server.map_err(explain("--resp-addr"))?,
+        // A new standby waits for a quorum.
+        signal = signals.next() => {
+            tracing::info!(target: TARGET, signal, "stopped before serving");
+            kvs.shutdown().await;
+            return Ok(());
+        }
+    };
 
     if let Some(keys) = kvs.node().and_then(|node| node.cluster_keys()) {
         cluster_keys::log("loaded the cluster keys", &keys);
@@ -187,6 +195,9 @@ fn explain(flag: &'static str) -> impl FnOnce(ServeError) -> Failure {
     move |error| match error {
         ServeError::Bind { address, source } => {
             Failure::input(format!("{flag}: cannot listen on {address}"), source)
+        }
+        ServeError::InvalidOption { option: "continuous", problem } => {
+            Failure::Refused(format!("--backup-continuous {problem}"))
         }
         ServeError::BackupDestination(failure) => *failure,
         error => Failure::Refused(error.to_string()),

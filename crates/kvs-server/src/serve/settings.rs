@@ -26,7 +26,7 @@ use super::cluster_keys::{self, ClusterKeys};
 use super::logging::LogFormat;
 use super::memory::Memory;
 use super::values::{Lease, Listen, redis_strings};
-use crate::backups::BackupSchedule;
+use crate::backups::{BackupSchedule, StandbyOptions};
 use crate::builder::Builder;
 
 /// The settings of a node.
@@ -179,10 +179,15 @@ pub(super) struct Settings {
     #[arg(long, env = "KVS_ARCHIVE_DIR", hide_env_values = true, value_name = "DIR")]
     #[arg(value_parser = paths::parser())]
     pub(super) archive_dir: Option<PathBuf>,
-    // `complete` derives this from `backup_flags`.
+    // `complete` derives these three from `backup_flags`.
     #[arg(skip)]
     #[serde(serialize_with = "summarize")]
     backup: Option<BackupSchedule>,
+    #[arg(skip)]
+    backup_continuous: bool,
+    #[arg(skip)]
+    #[serde(serialize_with = "summarize_standby")]
+    standby: Option<StandbyOptions>,
     /// PEM certificate presented to other nodes; enables TLS between nodes
     #[arg(long, env = "KVS_TLS_CERT", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
@@ -290,6 +295,8 @@ impl Settings {
         self.durability = store.durability.unwrap_or_default();
         let archive_dir = self.archive_dir.get_or_insert_with(|| store.dir().join("archives"));
         self.backup = self.backup_flags.schedule(archive_dir)?;
+        self.backup_continuous = self.backup.as_ref().is_some_and(|it| it.is_continuous);
+        self.standby = self.backup_flags.standby(archive_dir)?;
         self.join = self.join.iter().map(|member| member.trim().to_owned()).collect();
         let alternate = self.cluster_key_file.as_deref().map(cluster_keys::alternate_path);
         self.alt_cluster_key_file = self.alt_cluster_key_file.or(alternate);
@@ -451,6 +458,9 @@ impl Settings {
         if let Some(schedule) = &self.backup {
             server = server.backups(schedule.clone());
         }
+        if let Some(options) = &self.standby {
+            server = server.standby(options.clone());
+        }
         server.redis_options(redis).http_options(http)
     }
 
@@ -498,6 +508,10 @@ const NAME_BYTES_MAX: usize = 255;
 
 fn summarize<S: Serializer>(schedule: &Option<BackupSchedule>, to: S) -> Result<S::Ok, S::Error> {
     schedule.as_ref().map(BackupSchedule::summary).serialize(to)
+}
+
+fn summarize_standby<S: Serializer>(of: &Option<StandbyOptions>, to: S) -> Result<S::Ok, S::Error> {
+    of.as_ref().map(StandbyOptions::summary).serialize(to)
 }
 
 fn check_range(flag: &str, found: u32, min: u32, max: u32) -> Result<(), String> {

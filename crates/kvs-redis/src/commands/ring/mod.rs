@@ -5,7 +5,9 @@ pub(super) mod rows;
 
 use std::sync::Arc;
 
+use kvs::archive::shipping::{ShippingError, Until};
 use kvs::cluster::{Change, Layout, Node, NodeId, ProposeError, Quorum};
+use kvs_frontend::message::one_line;
 use kvs_frontend::status::backups;
 use kvs_frontend::status::ring_plan::RingPlan;
 use serde_json::json;
@@ -230,6 +232,31 @@ async fn backup_status(call: &mut Call, _: Request) -> CommandResult {
     Ok(())
 }
 
+/// `RING.PROMOTE [LATEST|UNTIL ms|FORCE]`
+async fn promote(call: &mut Call, request: Request) -> CommandResult {
+    let ([_], mut options) = args_and_options(request, "ring.promote")?;
+    let (until, is_forced) = if options.next_is("LATEST") {
+        (Some(Until::Latest), false)
+    } else if options.next_is("UNTIL") {
+        (Some(Until::Time(number(&options.value()?)?)), false)
+    } else {
+        (None, options.next_is("FORCE"))
+    };
+    options.end()?;
+    let standby = call.server.node.backups().and_then(backups::Backups::standby);
+    let standby = standby.ok_or_else(|| ErrorReply::new("ERR this server runs no standby"))?;
+    let promoted =
+        if is_forced { standby.force_promotion().await } else { standby.promote(until).await };
+    match promoted {
+        Ok(Some(promotion)) => call.reply.bulk(json!(promotion).to_string()),
+        Ok(None) => call.reply.null(),
+        Err(ShippingError::Layout(error)) => return Err(propose_error(error)),
+        Err(ShippingError::Store(kvs::Error::Dba(error))) => return Err(error.into()),
+        Err(error) => return Err(ErrorReply::new(format!("ERR {}", one_line(&error)))),
+    }
+    Ok(())
+}
+
 /// Audits the steps of a backup, except for its heartbeats.
 fn audit_backup(request: &Request) -> Audit {
     match request.get(1) {
@@ -248,7 +275,7 @@ fn audit_restore(request: &Request) -> Audit {
 pub(crate) const COMMANDS: Group = Group {
     name: "ring",
     commands: &[
-        Command::new("RING.BACKUPS", 1, "", "Returns the status of scheduled backups, as JSON.",
+        Command::new("RING.BACKUPS", 1, "", "Returns the status of backups and of a standby, as JSON.",
             &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(backup_status)).audit(|_| Audit::Never),
         Command::new("RING.CANCEL", 1, "", "Cancels the current rebalance.",
             &[Admin, NoScript, NoMulti], &[], run!(cancel)),
@@ -262,6 +289,9 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("RING.PLAN", -2, "JOIN [WEIGHT n] [ZONE zone]|LEAVE node|QUORUM n,w,r|PLACE node [WEIGHT n] [ZONE zone]",
             "Returns the data that a change would move, as JSON, without applying it.",
             &[ReadOnly, NoMulti, OnlyDatabase0, TypedClient, ReturnsText], &[], run!(plan)).needs(Needs::Admin).audit(|_| Audit::Never),
+        Command::new("RING.PROMOTE", -1, "[LATEST|UNTIL ms|FORCE]",
+            "Promotes a standby. Returns the result as JSON, or nil while it is in progress.",
+            &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(promote)),
         Command::new("RING.QUORUM", 2, "n,w,r", "Changes the replication factor and quorums, and starts a rebalance.",
             &[Admin, NoScript, NoMulti], &[], run!(quorum)),
         Command::new("RING.REMOVE", -2, "node [ACCEPT-LOSS]", "Removes a permanently lost node immediately.",

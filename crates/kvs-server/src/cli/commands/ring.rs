@@ -263,6 +263,7 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         true => "yes, any one node".to_owned(),
         false => format!("no: {}", status.stop_blockers.join("; ")),
     });
+    let standby = "refuses writes until `kvs dump promote`; `kvs dump status` shows its lag";
     let lines = [
         ("cluster", cluster),
         ("layout", layout),
@@ -271,6 +272,7 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         ("hash tags", status.groups.map(|groups| if groups { "yes" } else { "no" }.to_owned())),
         ("quorum", Some(format!("{},{},{} (N,W,R)", quorum.n, quorum.w, quorum.r))),
         ("state", Some(format!("{} ({})", status.label(), status.state.name()))),
+        ("standby", status.standby.then(|| standby.to_owned())),
         ("unavailable", status.unavailable()),
         ("not ready", Some(status.problems.join(". Also: ")).filter(|text| !text.is_empty())),
         ("voters", status.voter_warning.clone()),

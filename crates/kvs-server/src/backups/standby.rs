@@ -1,0 +1,92 @@
+//! The settings of a standby.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use kvs::Kvs;
+use kvs::archive::shipping::StandbyConfig;
+use kvs_frontend::ServeError;
+use kvs_frontend::message::one_line;
+use kvs_transfer::location::{Location, S3Options};
+use serde_json::{Value, json};
+
+use super::continuous::open_repository;
+use super::schedule::{ScheduleError, parse_directory};
+
+/// The [continuous backup](crate::BackupSchedule::continuous) that a [standby](crate::Builder::standby) follows.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use kvs_server::{S3Options, ScheduleError, StandbyOptions};
+///
+/// let options = StandbyOptions::of("s3://backups/kvs")?
+///     .delay(Duration::from_secs(3_600))
+///     .cluster("1a2b3c4d5e6f")
+///     .s3(S3Options { endpoint: Some("https://s3.example.com".into()), ..Default::default() })
+///     .staging_dir("data/archives");
+/// assert_eq!(StandbyOptions::of("").err(), Some(ScheduleError::Destination));
+/// # Ok::<(), ScheduleError>(())
+/// ```
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct StandbyOptions {
+    location: Location,
+    delay: Duration,
+    cluster: Option<String>,
+    s3: S3Options,
+    staging_dir: PathBuf,
+}
+
+impl StandbyOptions {
+    /// Follows the backup in a directory or under `s3://BUCKET/PREFIX`. The backup need not exist yet.
+    ///
+    /// # Errors
+    /// [`ScheduleError::Destination`].
+    pub fn of(location: impl Into<PathBuf>) -> Result<Self, ScheduleError> {
+        Ok(Self {
+            location: parse_directory(location.into()).ok_or(ScheduleError::Destination)?,
+            delay: Duration::ZERO,
+            cluster: None,
+            s3: S3Options::default(),
+            staging_dir: "archives".into(),
+        })
+    }
+
+    /// Stays this far behind the primary, so that a mistake can be stopped before it arrives. The default is no delay.
+    pub fn delay(self, delay: Duration) -> Self {
+        Self { delay, ..self }
+    }
+
+    /// Selects the primary by its id. That is needed if the location has the backups of several clusters.
+    pub fn cluster(self, id: impl Into<String>) -> Self {
+        Self { cluster: Some(id.into()), ..self }
+    }
+
+    /// Sets how an `s3://` location is reached.
+    pub fn s3(self, s3: S3Options) -> Self {
+        Self { s3, ..self }
+    }
+
+    /// Sets the directory to which a base is downloaded. The default is `archives` in the working directory.
+    pub fn staging_dir(self, dir: impl Into<PathBuf>) -> Self {
+        Self { staging_dir: dir.into(), ..self }
+    }
+
+    /// Describes the options for the log.
+    pub(crate) fn summary(&self) -> Value {
+        let delay_ms = u64::try_from(self.delay.as_millis()).ok();
+        json!({ "of": self.location.to_string(), "delay_ms": delay_ms, "cluster": self.cluster })
+    }
+
+    /// Checks the S3 settings and the presence of credentials, without sending a request.
+    pub(crate) fn check_location(&self) -> Result<(), ServeError> {
+        self.location.check_settings(&self.s3).map_err(|it| ServeError::Standby(one_line(&it)))
+    }
+
+    pub(super) fn into_config(self, kvs: &Kvs) -> Result<StandbyConfig, ServeError> {
+        let repository = open_repository(kvs, &self.location, &self.s3, self.staging_dir)
+            .map_err(|it| ServeError::Standby(one_line(&it)))?;
+        Ok(StandbyConfig { repository, cluster: self.cluster, delay: self.delay })
+    }
+}

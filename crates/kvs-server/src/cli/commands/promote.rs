@@ -1,0 +1,110 @@
+//! `kvs dump promote`: makes a standby accept writes.
+
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use kvs::archive::shipping::{Promotion, Until};
+use kvs::client::Connection;
+use kvs_frontend::error::Result;
+use kvs_frontend::message::note;
+use kvs_terminal::{Output, progress};
+use tokio::time::sleep;
+
+use super::backup_status;
+use super::restore::{precise, records_note};
+use crate::cli::args::promote::PromoteArgs;
+use crate::cli::target::Target;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(super) async fn run(args: PromoteArgs, target: &Target, out: &mut Output) -> Result {
+    let is_json = out.is_json();
+    let until = args.until.map(|until| until.resolve(is_json));
+    let options = match until {
+        Some(Until::Latest) => vec!["LATEST".to_owned()],
+        Some(Until::Time(ms)) => vec!["UNTIL".to_owned(), ms.to_string()],
+        None => Vec::from_iter(args.force.then(|| "FORCE".to_owned())),
+    };
+    let server = target.connect.open_one().await?;
+    let spinner = progress::spinner(is_json, "promoting");
+    let json = loop {
+        if let Some(json) = server.promote(&options).await? {
+            break json;
+        }
+        wait(&server, &spinner, is_json).await.inspect_err(|_| {
+            spinner.finish_and_clear();
+            note("the promotion continues; run this command again to wait for it", is_json);
+        })?;
+    };
+    drop(spinner);
+    let promotion: Promotion =
+        serde_json::from_str(&json).map_err(|error| server.strange(true, &error))?;
+    let time = (promotion.time_ms > 0)
+        .then(|| format!(", with the data as of {}", precise(promotion.time_ms)));
+    let records = promotion.records_ms.map(|ms| format!("\n{}", records_note(ms)));
+    let (time, records) = (time.unwrap_or_default(), records.unwrap_or_default());
+    out.line(format!("promoted: the cluster accepts writes{time}{records}"), &promotion)?;
+    out.flush()?;
+    if let Some(warning) = warning(promotion, until) {
+        note(&format!("WARNING: {warning}"), is_json);
+    }
+    note(
+        "keep the old primary from taking writes: stop its nodes, or cut its clients off. Its writes no longer reach this cluster",
+        is_json,
+    );
+    Ok(())
+}
+
+/// Waits until the cluster is no standby. It polls the status, because each `RING.PROMOTE` is audited.
+async fn wait(server: &Connection, spinner: &ProgressBar, is_json: bool) -> Result {
+    let mut shown = None;
+    while let Some(standby) = backup_status::read(server).await?.standby {
+        if let Some(ms) = standby.time_ms {
+            spinner.set_message(format!("promoting, at {}", precise(ms)));
+        }
+        if let Some(error) = standby.error.filter(|error| shown.as_ref() != Some(error)) {
+            let text = format!(
+                "the standby is retrying: {error}. To promote it with the data that it has, use --force"
+            );
+            spinner.suspend(|| note(&text, is_json));
+            shown = Some(error);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// Says how the data differs from what the operator expects, if it does.
+fn warning(promotion: Promotion, until: Option<Until>) -> Option<&'static str> {
+    if promotion.time_ms == 0 {
+        Some(
+            "THE DATA IS INCOMPLETE. The promotion was forced before a base was loaded, so any key may be missing. Restore a backup with `kvs dump load`",
+        )
+    } else if !promotion.is_consistent {
+        Some(
+            "THE DATA IS INCONSISTENT. The promotion was forced while only some buckets had reached that time. Once the backup is reachable, restore it with `kvs dump load --until`",
+        )
+    } else if matches!(until, Some(Until::Time(ms)) if ms != promotion.time_ms) {
+        Some(
+            "that is not the time in --until. The standby had passed it, or another promotion had begun",
+        )
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unexpected_data_gets_a_warning() {
+        let warn = |time_ms, is_consistent, until| {
+            warning(Promotion { time_ms, records_ms: None, is_consistent }, until)
+        };
+        assert_eq!(warn(5, true, Some(Until::Time(5))), None);
+        assert!(warn(6, true, Some(Until::Time(5))).unwrap().contains("not the time"));
+        assert!(warn(5, false, None).unwrap().contains("INCONSISTENT"));
+        assert!(warn(0, false, None).unwrap().contains("INCOMPLETE"));
+    }
+}
