@@ -35,14 +35,14 @@ groups:
           manual: docs/operating/troubleshooting.md#writes-are-blocked
       # The timestamp is 0 if there has never been a good scheduled backup, so this also fires then.
       - alert: KvsBackupTooOld
-        expr: time() - max by (job) (kvs_backup_last_success_timestamp_seconds) > 2 * max by (job) (kvs_backup_interval_seconds) + 600
+        expr: time() - max by (job) (kvs_backup_last_success_timestamp_seconds) > 2 * max by (job) (kvs_backup_interval_seconds) + 600 unless on (job) kvs_standby == 1
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "The cluster has no recent good backup; `kvs dump status` says why"
           manual: docs/operating/troubleshooting.md#backups-fail
       - alert: KvsBackupFails
-        expr: max by (job) (kvs_backup_consecutive_failures) >= 3
+        expr: max by (job) (kvs_backup_consecutive_failures) >= 3 unless on (job) kvs_standby == 1
         labels: { severity: warning }
         annotations:
           summary: "The last {{ $value }} backups have failed; `kvs dump status` says why"
@@ -54,6 +54,34 @@ groups:
         annotations:
           summary: "Old backups can't be deleted and are piling up; `kvs dump status` says why"
           manual: docs/operating/troubleshooting.md#backups-fail
+      - alert: KvsBackupLags
+        expr: min by (job) (kvs_backup_lag_seconds > 0) > 60
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The continuous backup is {{ $value | humanizeDuration }} behind; `kvs dump status` says why"
+          manual: docs/operating/troubleshooting.md#the-continuous-backup-lags
+      - alert: KvsBackupGap
+        expr: time() - max by (job) (kvs_backup_last_gap_timestamp_seconds) < 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "The continuous backup has a gap that can't be restored; `kvs dump status` says why"
+          manual: docs/operating/troubleshooting.md#the-continuous-backup-lags
+      # Raise `for` if a backup takes longer.
+      - alert: KvsBackupHasNoBase
+        expr: max by (job) (kvs_backup_restorable_from_timestamp_seconds) == 0 and on (job) kvs_backup_continuous == 1
+        for: 30m
+        labels: { severity: critical }
+        annotations:
+          summary: "The continuous backup has no base, so recent writes can't be restored; `kvs dump status` says why"
+          manual: docs/operating/troubleshooting.md#the-continuous-backup-lags
+      - alert: KvsStandbyLags
+        expr: min by (job) ((kvs_standby_lag_seconds > 0) - kvs_standby_delay_seconds) > 120
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The standby is {{ $value | humanizeDuration }} further behind than its delay; `kvs dump status` says why"
+          manual: docs/operating/troubleshooting.md#a-standby-lags
       - alert: KvsOutOfReach
         expr: max by (job) (kvs_ring_buckets_out_of_reach) > 0
         for: 2m

@@ -58,12 +58,16 @@ def check_templates() -> None:
         "replicas=2": "needs 3 pods",
         "safeToStop.podSeconds=-1": "podSeconds",
         "backup.to=/backups": "backup.claim",
+        "backup.continuous=true": "backup.to",
+        "standby.delay=1h": "standby.of",
         "settings.data-dir=/x": "remove settings.data-dir",
         "users.game.access=all": "access",
         "users.default.access=read": "remove users.default",
         "users.game.access=admin,users.game.home=0": "read or write",
     }.items():
         assert message in refusal(*TEMPLATE, "--set", setting), setting
+    standby = str(render({"standby": {"of": "s3://a", "delay": "1h"}, "backup": {"to": "s3://b", "continuous": True}}))
+    assert "'--backup-continuous', '--standby-delay=1h', '--standby-of=s3://a'" in standby
     assert "scores-safe-to-stop" not in render({"safeToStop": {"upgradeSeconds": 0}})
     assert "scores-safe-to-stop" not in render({"replicas": 1, "quorum": "1,1,1"})
 

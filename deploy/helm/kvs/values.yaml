@@ -75,12 +75,24 @@ backup:
   to: ""
   every: 1d
   keep: 7
+  # Also ships the logs, for restores to any time and for a standby. Not with pipe:.
+  continuous: false
   # Default: Amazon S3.
   s3Endpoint: ""
   # A secret whose entries become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   credentialsSecret: ""
   # A ReadWriteMany claim that all pods mount at /backups.
   claim: ""
+
+# Makes a new cluster a standby. It reaches the primary's backup with the s3Endpoint, credentialsSecret and claim of `backup`.
+# A standby has its primary's users, so `users` applies only after you have promoted it and cleared these values.
+standby:
+  # The primary's backup.to. The pods become ready once they have loaded a base from there.
+  of: ""
+  # How far to stay behind, such as 1h.
+  delay: ""
+  # The primary's ID, if the location has the backups of several clusters.
+  cluster: ""
 
 metrics:
   # Adds a PodMonitor for the Prometheus Operator, and the user `prometheus`, which can read no keys. Put its password

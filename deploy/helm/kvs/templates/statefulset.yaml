@@ -82,6 +82,14 @@ spec:
             - --backup-every={{ .Values.backup.every }}
             - --backup-keep={{ int .Values.backup.keep }}
             {{- end }}
+            {{- if .Values.backup.continuous }}
+            - --backup-continuous
+            {{- end }}
+            {{- range $name, $value := .Values.standby }}
+            {{- if $value }}
+            - {{ printf "--standby-%s=%s" $name $value | replace "$" "$$" | quote }}
+            {{- end }}
+            {{- end }}
             {{- with .Values.backup.s3Endpoint }}
             - {{ print "--s3-endpoint=" . | quote }}
             {{- end }}

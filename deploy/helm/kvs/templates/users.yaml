@@ -2,8 +2,8 @@
 {{- if .Values.metrics.podMonitor }}
 {{- $users = merge $users (dict "prometheus" (dict "access" "none")) }}
 {{- end }}
-{{- if $users }}
-# Creates or updates the users. It never removes one.
+{{- if and $users (not (default dict .Values.standby).of) }}
+# Creates or updates the users. It never removes one. A standby has its primary's users.
 apiVersion: batch/v1
 kind: Job
 metadata:
