@@ -51,7 +51,7 @@ fn start(flags: &[&str], variables: Vec<(&'static str, String)>) -> Node {
 
 /// Waits until a node's backup status satisfies `is_reached`, and returns it.
 #[track_caller]
-fn wait_for(node: &Node, is_reached: impl Fn(&Value) -> bool) -> Value {
+pub(crate) fn wait_for(node: &Node, is_reached: impl Fn(&Value) -> bool) -> Value {
     retry("unexpected status", || {
         let json: String = node.client().send(&cmd("RING.BACKUPS")).map_err(|error| error.text)?;
         serde_json::from_str::<Value>(&json).ok().filter(&is_reached).ok_or(json)
