@@ -325,7 +325,7 @@ export interface components {
          * @description Why a request has failed. Unlike the message, a code never changes. Later releases may add codes.
          * @enum {string}
          */
-        ErrorCode: "condition_failed" | "conflict" | "different_groups" | "forbidden" | "in_progress" | "internal" | "invalid" | "key_reused" | "no_space" | "not_an_integer" | "not_found" | "not_unique" | "overflow" | "period_closed" | "precondition_failed" | "timeout" | "too_large" | "too_many_requests" | "unauthorized" | "unavailable" | "wrong_type";
+        ErrorCode: "condition_failed" | "conflict" | "different_groups" | "forbidden" | "in_progress" | "internal" | "invalid" | "key_reused" | "no_space" | "not_an_integer" | "not_found" | "not_unique" | "overflow" | "period_closed" | "precondition_failed" | "standby" | "timeout" | "too_large" | "too_many_requests" | "unauthorized" | "unavailable" | "wrong_type";
         /** @description The body of an error response. Without `changed` and `retry`, nothing changed. */
         ErrorResponse: {
             changed?: components["schemas"]["Changed"];

@@ -218,6 +218,7 @@ ErrorCode: TypeAlias = Literal[
     "overflow",
     "period_closed",
     "precondition_failed",
+    "standby",
     "timeout",
     "too_large",
     "too_many_requests",
