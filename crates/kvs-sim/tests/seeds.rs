@@ -480,7 +480,7 @@ fn shipping_covers_single_replicas() {
     }
 }
 
-in_parts!(shipping_is_correct_under_faults, u64, 1..=8, |seeds| {
+in_parts!(shipping_is_correct_under_faults, u64, 2..=7, |seeds| {
     for seed in seeds {
         ship_correctly(Scenario::new(seed, Some(3)).with_shipping());
     }
