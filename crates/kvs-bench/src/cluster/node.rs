@@ -77,11 +77,7 @@ impl Node {
         } else if !flags.contains(&SINGLE_NODE) {
             process::share_cores(&mut command, THREADS_VARIABLE);
         }
-        // The founder of a standby accepts clients only once a majority has joined it.
-        let awaits_peers =
-            member.is_none() && flags.iter().any(|it| it.starts_with("--standby-of"));
-        let server =
-            Server::start(command.args(flags), if awaits_peers { rpc } else { resp }).await?;
+        let server = Server::start(command.args(flags), resp).await?;
         Ok(Self { server, addresses, directory })
     }
 }

@@ -29,7 +29,7 @@ pub(crate) struct Settings {
     #[arg(long)]
     json: bool,
     /// The parts to run.
-    #[arg(long, value_delimiter = ',', default_value = "cpu,cpu-one,failover,replay")]
+    #[arg(long, value_delimiter = ',', default_value = "cpu,cpu-one,failover,replay,growth")]
     parts: Vec<Part>,
     /// The kvs binary. Default: the one next to this benchmark.
     #[arg(long, value_name = "PATH")]
@@ -56,8 +56,10 @@ enum Part {
     CpuOne,
     /// The writes that are lost with the whole primary, and the time of a promotion.
     Failover,
-    /// The rate and memory of `dump replay` and of a standby's catch-up, and ten times the segments.
+    /// The rate and memory of `dump replay` and of a standby's catch-up.
     Replay,
+    /// The time of `dump replay` for ten times the segments.
+    Growth,
 }
 
 impl Settings {
@@ -80,6 +82,7 @@ pub(crate) fn run(settings: &Settings) -> Result {
                 Part::CpuOne => cpu::measure(settings, ("one node", 1), report).await?,
                 Part::Failover => failover::measure(settings, report).await?,
                 Part::Replay => replay::measure(settings, report).await?,
+                Part::Growth => replay::measure_growth(settings, report).await?,
             }
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! Replays what a primary has written at its highest rate: into an archive, and into a standby.
 
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -23,6 +24,9 @@ const RATE_GOAL: f64 = 3.0;
 /// The keys that are written before and after the load, each in a round of its own.
 const FIRST: &str = "first";
 const LAST: &str = "last";
+/// Large values fill many segments quickly.
+const LARGE_BYTES: usize = 16 << 10;
+const LARGE_KEYS: u64 = 60_000;
 
 /// The report of `kvs dump replay`, and what it took.
 #[derive(Deserialize)]
@@ -44,10 +48,9 @@ pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result 
     rings::until_shipped(&primary).await?;
 
     let load = Load { depth: DEPTH, ..Load::new(primary.addresses(), SET) };
-    let tenth = send_for(load, 0, settings.time() / 5, scattered).await?;
-    rings::until_shipped(&primary).await?;
-    let (short, writes) = (replay(settings, backup.path(), tenth).await?, 10 * tenth);
-    let (sent, lag_ms) = rings::with_lag(&primary, load.send(tenth..writes, scattered)).await?;
+    let warm_up = send_for(load, 0, settings.time() / 5, scattered).await?;
+    let writes = 10 * warm_up;
+    let (sent, lag_ms) = rings::with_lag(&primary, load.send(warm_up..writes, scattered)).await?;
     report.bounded("longest lag of the backup at the highest rate", "ms", LOSS_GOAL_MS, lag_ms);
     rings::until_shipped(&primary).await?;
     rings::write(&primary, LAST).await?;
@@ -55,16 +58,6 @@ pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result 
     primary.kill_all()?;
 
     let long = replay(settings, backup.path(), writes).await?;
-    let of_tenth = |value| Some(("a tenth".to_owned(), value));
-    let [short_ms, long_ms] = [&short, &long].map(|it| 1e3 * it.took.as_secs_f64());
-    report.add(
-        "ten times the writes",
-        "segments",
-        of_tenth(short.segments as f64),
-        long.segments as f64,
-        None,
-    );
-    report.add("ten times the writes, dump replay", "ms", of_tenth(short_ms), long_ms, Some(10.0));
     let mut record = |what: &str, (took, peak_kib): (Duration, u64)| {
         report.compare(
             what,
@@ -81,6 +74,34 @@ pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result 
     };
     record("dump replay", (long.took, long.peak_kib));
     record("catch-up of a standby", catch_up(settings, backup.path(), writes).await?);
+    Ok(())
+}
+
+/// Compares the replay of about 200 segments with that of their first tenth.
+pub(super) async fn measure_growth(settings: &Settings, report: &mut Report) -> Result {
+    let backup = tempfile::tempdir()?;
+    let primary = rings::primary(settings, 1, backup.path()).await?;
+    let request = format!("SET {{key}} {}", "x".repeat(LARGE_BYTES));
+    let extend = async |keys: Range<u64>| {
+        Load { depth: 1, ..Load::new(primary.addresses(), &request) }
+            .send(keys.clone(), scattered)
+            .await?;
+        rings::until_shipped(&primary).await?;
+        replay(settings, backup.path(), keys.end).await
+    };
+    let (short, long) =
+        (extend(0..LARGE_KEYS / 10).await?, extend(LARGE_KEYS / 10..LARGE_KEYS).await?);
+    let of_short = |value| Some(("the short replay".to_owned(), value));
+    let [short_ms, long_ms] = [&short, &long].map(|it| 1e3 * it.took.as_secs_f64());
+
+    report.add(
+        "a long replay",
+        "segments",
+        of_short(short.segments as f64),
+        long.segments as f64,
+        None,
+    );
+    report.add("a long replay, time", "ms", of_short(short_ms), long_ms, Some(10.0));
     Ok(())
 }
 
