@@ -179,20 +179,27 @@ impl<E: Into<kvs::Error>> From<E> for Failure {
 /// Returns whether `error` is a standby's refusal of a write.
 #[doc(hidden)]
 pub fn is_from_standby(error: &kvs::Error) -> bool {
-    let error = match error {
+    #[cfg(feature = "search")]
+    if let kvs::Error::Search(kvs::search::SearchError::File(
+        FileError::Dba(kvs::DbaError::Standby) | FileError::Upload(kvs::DbaError::Standby),
+    )) = error
+    {
+        return true;
+    }
+    matches!(storage_error(error), Some(kvs::DbaError::Standby))
+}
+
+/// Returns the storage error that `error` wraps, if any.
+pub fn storage_error(error: &kvs::Error) -> Option<&kvs::DbaError> {
+    match error {
         kvs::Error::Dba(error)
         | kvs::Error::Leaderboard(kvs::LeaderboardError::Dba(error))
         | kvs::Error::Board(BoardError::Dba(error))
         | kvs::Error::Table(kvs::TableError::Dba(error))
         | kvs::Error::Register(kvs::RegisterError::Dba(error))
-        | kvs::Error::File(FileError::Dba(error) | FileError::Upload(error)) => error,
-        #[cfg(feature = "search")]
-        kvs::Error::Search(kvs::search::SearchError::File(
-            FileError::Dba(error) | FileError::Upload(error),
-        )) => error,
-        _ => return false,
-    };
-    matches!(error, kvs::DbaError::Standby)
+        | kvs::Error::File(FileError::Dba(error) | FileError::Upload(error)) => Some(error),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

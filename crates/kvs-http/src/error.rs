@@ -7,8 +7,8 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kvs::board::{BoardError, BoardRefusal};
 use kvs::file::FileError;
-use kvs::{DbaError, LeaderboardError, Outcome, RegisterError, TableError};
-use kvs_frontend::error::{Failure, is_from_standby};
+use kvs::{DbaError, Outcome, RegisterError, TableError};
+use kvs_frontend::error::{Failure, is_from_standby, storage_error};
 use kvs_frontend::message::{not_strings, one_line};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -320,18 +320,5 @@ impl<E: Into<kvs::Error>> From<E> for ApiError {
             _ => generic.status,
         };
         Self { status, code: ErrorCode::of_error(&error), ..generic }
-    }
-}
-
-/// Returns the storage error that `error` wraps, if any.
-fn storage_error(error: &kvs::Error) -> Option<&DbaError> {
-    match error {
-        kvs::Error::Dba(error)
-        | kvs::Error::Leaderboard(LeaderboardError::Dba(error))
-        | kvs::Error::Board(BoardError::Dba(error))
-        | kvs::Error::Table(TableError::Dba(error))
-        | kvs::Error::Register(RegisterError::Dba(error))
-        | kvs::Error::File(FileError::Dba(error) | FileError::Upload(error)) => Some(error),
-        _ => None,
     }
 }

@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 
 use super::Node;
 use super::shipping::{ContinuousBackup, StandbyStatus};
-use crate::cluster::may_exist;
+use crate::cluster::{is_standby, may_exist};
 
 /// How long a status request waits for the cluster before it uses the state that this node last saw.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -203,7 +203,7 @@ impl Backups {
 
     /// Returns whether the cluster is a standby, which runs no scheduled backups.
     pub fn is_standby(&self) -> bool {
-        self.kvs.node().and_then(|node| node.layout()).is_some_and(|layout| layout.is_standby())
+        is_standby(&self.kvs)
     }
 
     /// Returns the store's time.
