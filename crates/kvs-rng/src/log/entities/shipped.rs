@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kvs_core::entity::capability::{ChangeLogs, Transactions};
 use kvs_core::entity::{Begun, changelog};
+use kvs_core::store::Priority;
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Outcome, Result};
 
 use super::commit::commit;
@@ -30,7 +31,9 @@ impl Entities {
         let mut bucket = self.driver.bucket_of(partition).await?;
         let epoch = self.driver.own(&mut bucket, partition, until).await?;
         self.driver.participation.clock.pass(until).await?;
-        self.driver.admit(&bucket, copy.size(), copy.priority()).await?;
+        // These small entries must not keep a flush or a cleanup from reclaiming space.
+        let priority = if copy.makes_room() { Priority::Vital } else { Priority::Data };
+        self.driver.admit(&bucket, copy.size(), priority).await?;
         self.append(&bucket, epoch, copy, options.restore, until).await
     }
 
