@@ -59,13 +59,26 @@ impl Dba for ShippedRecords {
     }
 
     async fn write_with(&self, name: &[u8], batch: Batch, options: &CallOptions) -> Result<()> {
-        // Shipping may start during the write.
-        let chunks = name.starts_with(PREFIX).then(|| batch.clone());
-        self.ring.write_with(name, batch, options).await?;
-        match chunks.filter(|_| self.logs.is_shipping()) {
-            Some(chunks) => self.logs.ship_records(name, &chunks, options.restore).await,
-            None => Ok(()),
+        if !name.starts_with(PREFIX) {
+            return self.ring.write_with(name, batch, options).await;
         }
+        if self.logs.is_shipping() {
+            self.ring.write_with(name, batch.clone(), options).await?;
+            return self.logs.ship_records(name, &batch, options.restore).await;
+        }
+        let keys = Vec::from_iter(batch.ops().iter().map(|op| Key::new(name, op.clustering())));
+        self.ring.write_with(name, batch, options).await?;
+        // Shipping may have started during the write.
+        for key in keys {
+            if self.logs.is_shipping()
+                && let Some(chunk) = self.ring.get(&key).await?
+            {
+                self.logs
+                    .ship_records(name, &Batch::new().put(key.clustering(), chunk), options.restore)
+                    .await?;
+            }
+        }
+        Ok(())
     }
 
     async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {

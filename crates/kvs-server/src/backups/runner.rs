@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvs::archive::shipping::Shipper;
 use kvs::cluster::ClusterId;
 use kvs::env::Env;
-use kvs::{DbaError, Kvs};
+use kvs::{DbaError, Kvs, ReserveGuard};
 use kvs_frontend::error::Result;
 use kvs_frontend::message::one_line;
 use kvs_frontend::port::shutdown::stopped;
@@ -294,11 +294,20 @@ impl Runner {
             Some(shipper) => shipper.base_archives().await.map_err(shipping_failure)?,
             None => Vec::new(),
         };
-        let obsolete =
-            retention::obsolete(files.into_iter().map(|file| file.name), &bases, new, keep);
+        let obsolete = retention::obsolete(
+            files.into_iter().map(|file| file.name),
+            &bases,
+            new,
+            (keep, self.schedule.every_ms),
+        );
         dir.delete(obsolete, &self.schedule.s3).await?;
-        let Some(shipper) = self.shipper() else { return Ok(()) };
-        shipper.prune().await.map_err(shipping_failure)
+        // Segments go with their bases even if the backup is no longer continuous.
+        let ring = self.kvs.node().and_then(|node| node.layout());
+        let Some(ring) = ring.filter(|it| it.shipping().chain > 0) else { return Ok(()) };
+        dir.repository(&self.schedule.s3, ReserveGuard::default(), None)?
+            .prune(&ring)
+            .await
+            .map_err(shipping_failure)
     }
 }
 

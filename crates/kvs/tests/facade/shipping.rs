@@ -191,6 +191,13 @@ async fn transactions_across_buckets_and_rounds_of_several_segments_are_whole_or
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn segments_that_vanish_without_an_error_are_a_gap() {
+    let primary = Primary::start().await;
+    primary.storage.objects.lock().clear();
+    until("the gap is reported", async || primary.shipper.status().unwrap().gap.is_some()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_standby_follows_ranks_files_and_records_and_starts_again_after_a_gap() {
     let primary = Primary::start().await;
     let (kvs, nodes) = (&primary.kvs, cluster(primary.dir(), 3).await);

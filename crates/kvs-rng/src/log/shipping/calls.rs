@@ -65,6 +65,10 @@ impl Logs {
 
     /// Waits until the backup has all entries that are committed now, or shipping is switched off.
     pub(crate) async fn until_shipped(&self) {
+        // A wrong clock must not advance the stamps.
+        while self.is_shipping() && !self.driver.env.clock.is_confirmed() {
+            sleep(TIMEOUT).await;
+        }
         let Some(now_ms) = self.driver.stamp() else { return };
         while self.is_shipping() && self.driver.shipped_ms.load(Ordering::Relaxed) <= now_ms {
             sleep(TIMEOUT).await;

@@ -121,6 +121,10 @@ impl Storage for Directory {
         .await
     }
 
+    async fn exists(&self, name: &str) -> io::Result<bool> {
+        self.with_path(name, Path::try_exists).await
+    }
+
     async fn delete(&self, dir: &str, files: Vec<String>) -> io::Result<()> {
         let mut deletions = Vec::new();
         for share in files.chunks(files.len().div_ceil(DELETING_THREADS).max(1)) {

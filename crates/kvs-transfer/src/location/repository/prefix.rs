@@ -57,7 +57,15 @@ impl Storage for Prefix {
     }
 
     async fn list(&self, dir: &str, after: &str) -> io::Result<Vec<String>> {
-        self.client.names_after(&self.key(dir), after).await
+        self.client.names_after(&self.key(dir), after, None).await
+    }
+
+    async fn list_until(&self, dir: &str, after: &str, last: &str) -> io::Result<Vec<String>> {
+        self.client.names_after(&self.key(dir), after, Some(last)).await
+    }
+
+    async fn exists(&self, name: &str) -> io::Result<bool> {
+        self.client.exists(&self.key(name)).await
     }
 
     async fn delete(&self, dir: &str, files: Vec<String>) -> io::Result<()> {

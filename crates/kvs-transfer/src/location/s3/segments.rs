@@ -80,11 +80,19 @@ impl Bucket {
         }
     }
 
-    /// Lists the names directly under `prefix` that sort after `after`. The server skips the earlier ones.
+    pub(in crate::location) async fn exists(&self, key: &str) -> io::Result<bool> {
+        match self.client.head(&parse_key(key)?).await {
+            Err(object_store::Error::NotFound { .. }) => Ok(false),
+            found => found.map(|_| true).map_err(explain),
+        }
+    }
+
+    /// Lists the names directly under `prefix` that sort after `after`, and stops beyond `last`. The server skips the earlier ones.
     pub(in crate::location) async fn names_after(
         &self,
         prefix: &str,
         after: &str,
+        last: Option<&str>,
     ) -> io::Result<Vec<String>> {
         if after.is_empty() {
             // Unlike a listing from an offset, this one doesn't descend into subdirectories.
@@ -95,6 +103,11 @@ impl Bucket {
             (self.client.list_with_offset(Some(&prefix), &offset), Vec::new());
         while let Some(object) = objects.try_next().await.map_err(explain)? {
             let key = object.location;
+            if last.is_some_and(|last| key.filename() > Some(last))
+                && key.parts().count() == offset.parts().count()
+            {
+                break;
+            }
             if key > offset && key.parts().count() == offset.parts().count() {
                 names.extend(key.filename().map(str::to_owned));
             }

@@ -241,14 +241,14 @@ async fn a_missing_bucket_or_a_conflict_says_nothing_about_a_segment() {
     let bucket = patient(&server);
     bucket.create("a", Vec::new()).await.unwrap_err();
     assert_eq!(bucket.read("a", 3).await.unwrap_err().kind(), ErrorKind::NotFound);
-    assert_eq!(bucket.names_after("log", "1").await.unwrap_err().kind(), ErrorKind::NotFound);
+    assert_eq!(bucket.names_after("log", "1", None).await.unwrap_err().kind(), ErrorKind::NotFound);
 }
 
 #[tokio::test]
 async fn a_listing_from_an_offset_has_only_later_names_in_the_directory() {
     let server = Mock::start(|_, _| None).await;
     server.with_store(|store| store.keys = vec!["log/1", "log/2", "log/3/4", "log/5"]);
-    assert_eq!(patient(&server).names_after("log", "1").await.unwrap(), ["2", "5"]);
+    assert_eq!(patient(&server).names_after("log", "1", None).await.unwrap(), ["2", "5"]);
 }
 
 fn owned(variables: &[(&str, &str)]) -> Vec<(String, String)> {

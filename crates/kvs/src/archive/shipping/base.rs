@@ -12,7 +12,7 @@ use kvs_rng::log::shipping::Offsets;
 use tokio::time::{Instant, sleep};
 
 use super::error::{Result, refused};
-use super::format::{self, Base, BaseId, SegmentId};
+use super::format::{self, Base, BaseId, Segment, SegmentId};
 use super::repository::seal_of;
 use super::shipper::Shipper;
 use crate::archive::ArchiveError;
@@ -94,32 +94,39 @@ impl Shipper {
         self.repository()?.create(&base.id.name(), format::encode(&base, &[])?.0).await.map(drop)
     }
 
+    /// Waits for a segment. A short outage of the storage must not waste an archive that is already stored.
+    async fn await_segment(&self, id: &SegmentId) -> Result<Segment> {
+        let until = Instant::now() + WAIT_MAX;
+        loop {
+            let error = match self.repository()?.segment(id).await {
+                Ok(Some(segment)) => return Ok(segment),
+                Ok(None) => {
+                    refused("the archive can't be a base, because log shipping has stopped")
+                }
+                Err(error) => error,
+            };
+            if Instant::now() >= until || self.task.ring()?.1.shipping().chain != id.chain {
+                return Err(error);
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
     /// Finds the last entries of `base` in the chain, and returns a time that includes them all. A snapshot that was taken during a
     /// failover may have an entry that the next owner discards.
     async fn confirm(&self, base: &Base) -> Result<u64> {
         let repository = self.repository()?;
-        let mut last = repository.existing_segment(&base.id.after).await?.header;
+        let mut last = self.await_segment(&base.id.after).await?.header;
         let buckets = base.offsets.0.keys().chain(last.offsets.0.keys());
         let mut unseen =
             Offsets(buckets.map(|bucket| (*bucket, base.offsets.get(*bucket))).collect());
         unseen.0.retain(|bucket, offset| last.offsets.get(*bucket) != *offset);
-        let (mut time_ms, mut waiting_since) = (base.id.time_ms, Instant::now());
+        let mut time_ms = base.id.time_ms;
         // If a round was in progress, the base includes entries up to its end.
         let mut is_in_round = !last.ends_round;
         loop {
-            let Some(segment) = repository.segment(&last.id.next()).await? else {
-                if waiting_since.elapsed() >= WAIT_MAX
-                    || self.task.ring()?.1.shipping().chain != last.id.chain
-                {
-                    return Err(refused(
-                        "the archive can't be a base, because log shipping has stopped",
-                    ));
-                }
-                sleep(PAUSE).await;
-                continue;
-            };
             let runs;
-            ((last, runs), waiting_since) = (repository.entries(segment).await?, Instant::now());
+            (last, runs) = repository.entries(self.await_segment(&last.id.next()).await?).await?;
             for run in runs {
                 let wanted = unseen.get(run.bucket);
                 if let Some(entry) = run.entries.iter().find(|entry| entry.offset == wanted) {

@@ -4,6 +4,7 @@
 //! carries the number of flushes that its bucket has had, and counts only if no other has followed.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ use kvs_consistency::internal::Sorter;
 use kvs_core::env::ManualClock;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
+use kvs_core::memory::Pool;
 use kvs_core::store::ReserveGuard;
 use kvs_core::{RowKind, StoredRow};
 use kvs_macros::boxed;
@@ -20,7 +22,7 @@ use kvs_rng::log::Writes;
 use serde::Serialize;
 
 use super::entries::{Cut, for_each_chunk};
-use super::error::Result;
+use super::error::{Result, ShippingError};
 use super::repository::{Repository, RestorePoint};
 use crate::archive::cluster::{archive_key, ring_key, to_save};
 use crate::archive::live_rows::{LiveRows, is_result};
@@ -82,6 +84,7 @@ impl Repository {
         let (file, (archive, ())) = self.archive(&base, ()).await?;
         let (mut pages, mut count) = (archive.all_pages(|_| {}), 0);
         while let Some(page) = pages.try_next().await? {
+            check_space(reserve)?;
             count += page.len() as u64;
             for StoredRow { key, value } in page {
                 let bucket = base.hashing.bucket(ring_key(&key)?.1.partition());
@@ -94,6 +97,7 @@ impl Repository {
         let (mut cut, mut segments) =
             (Cut::new(base.offsets, time_ms), self.segments(base.id.after, Some(base.previous)));
         while let Some((header, runs)) = segments.try_next().await? {
+            check_space(reserve)?;
             for run in runs {
                 let bucket = run.bucket;
                 for (_, writes) in cut.select(run) {
@@ -174,6 +178,17 @@ impl Rows {
         }
         Ok(writer.finish().await?)
     }
+}
+
+/// Fails if the sort's next file would use disk space that a store needs.
+fn check_space(reserve: ReserveGuard) -> Result<()> {
+    let dir = std::env::temp_dir();
+    let checked = File::open(&dir)
+        .and_then(|dir| reserve.guard(dir).check_space(Pool::Sorting.bytes() as u64));
+    checked.map_err(|cause| ShippingError::Storage {
+        name: format!("{} (TMPDIR)", dir.display()),
+        cause,
+    })
 }
 
 fn prefixed(number: u32, bytes: &[u8]) -> Vec<u8> {

@@ -100,7 +100,8 @@ impl Repository {
         self.locate_from(cluster, until, None).await
     }
 
-    /// Like [`locate`](Self::locate). A segment that is `known` to have been stored shortens the listing.
+    /// Like [`locate`](Self::locate). A segment that is `known` to have been stored shortens the listing, and excludes
+    /// earlier chains.
     #[boxed]
     pub(super) async fn locate_from(
         &self,
@@ -139,6 +140,11 @@ impl Repository {
         let (bases, mut chains) = (self.bases(cluster).await?, Vec::new());
         for bases in bases.chunk_by(|one, next| one.after.is_in_chain_of(&next.after)) {
             let (Some(oldest), Some(newest)) = (bases.first(), bases.last()) else { continue };
+            if known.is_some_and(|it| {
+                it.cluster == newest.after.cluster && it.chain > newest.after.chain
+            }) {
+                continue;
+            }
             let known =
                 known.filter(|it| it.is_in_chain_of(&newest.after)).map_or(0, |it| it.number);
             // A base is published only after the segment that follows it.
@@ -182,7 +188,9 @@ impl Repository {
 
     /// Returns the last segment of a chain, if it comes after `id`.
     pub(super) async fn last_after(&self, id: &SegmentId) -> Result<Option<SegmentId>> {
-        Ok(self.segments_after(id).await?.into_iter().rfind(|it| it.is_in_chain_of(id)))
+        let (dir, end) = (id.dir(), id.at(u64::MAX));
+        let files = self.timed(&dir, self.0.list_until(&dir, &id.file(), &end.file())).await?;
+        Ok(files.iter().filter_map(|file| id.sibling(file)).max())
     }
 
     /// Lists a cluster's segments after `id` in order, including those of later chains.
@@ -262,6 +270,10 @@ impl Repository {
 
     pub(super) async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool> {
         self.timed(name, self.0.create(name, bytes)).await
+    }
+
+    pub(super) async fn exists(&self, name: &str) -> Result<bool> {
+        self.timed(name, self.0.exists(name)).await
     }
 
     pub(super) async fn list(&self, dir: &str, after: &str) -> Result<Vec<String>> {

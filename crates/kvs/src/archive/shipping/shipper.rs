@@ -26,6 +26,8 @@ const ROUNDS_PER_LISTING: u64 = 5;
 /// A node without a repository switches shipping off once no node has shipped for this long.
 const ABANDONED: Duration = Duration::from_secs(60);
 
+const VANISHED: &str = "the last segment is not at the destination";
+
 /// The status of a ring's continuous backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -179,12 +181,10 @@ impl Shipper {
                 (Header { id: start, ..Header::default() }, Checksum::default())
             }
             Ok(None) => {
-                return self
-                    .begin_chain(
-                        state,
-                        Some("the last segment is not at the destination".to_owned()),
-                    )
-                    .await;
+                // The node that began the chain may have stopped before its first segment.
+                let had_segments = self.task.status().last.is_in_chain_of(&start)
+                    || !self.bases_of(&start).await?.is_empty();
+                return self.begin_chain(state, had_segments.then(|| VANISHED.to_owned())).await;
             }
             Err(ShippingError::Unusable { name, problem }) => {
                 return self.begin_chain(state, Some(format!("{name} {problem}"))).await;
@@ -209,6 +209,10 @@ impl Shipper {
                     sleep(INTERVAL / 3).await;
                     return Ok(());
                 };
+                // A directory may have been unmounted or replaced without any error.
+                if last.0.id.number > 0 && !self.repository()?.exists(&last.0.id.name()).await? {
+                    return self.begin_chain(state, Some(VANISHED.to_owned())).await;
+                }
                 last = stored;
             }
             if count.is_multiple_of(ROUNDS_PER_LISTING) || self.task.status().from_ms.is_none() {

@@ -25,6 +25,16 @@ pub trait Storage: Send + Sync + 'static {
     /// Returns the file names directly in `dir` that sort after `after`, in any order. A missing directory is empty.
     async fn list(&self, dir: &str, after: &str) -> io::Result<Vec<String>>;
 
+    /// Like [`list`](Self::list), but only up to the name `last`.
+    async fn list_until(&self, dir: &str, after: &str, last: &str) -> io::Result<Vec<String>> {
+        Ok(self.list(dir, after).await?.into_iter().filter(|file| file.as_str() <= last).collect())
+    }
+
+    /// Returns whether an object exists.
+    async fn exists(&self, name: &str) -> io::Result<bool> {
+        Ok(self.read(name, u64::MAX).await?.is_some())
+    }
+
     /// Deletes files in `dir`. Those that don't exist are skipped.
     async fn delete(&self, dir: &str, files: Vec<String>) -> io::Result<()>;
 

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::follower::follow;
 use super::state::{Promotion, Source, StandbyConfig, StandbyPhase, StandbyStatus};
 use super::writer::{DONE, Writer};
-use crate::archive::shipping::error::{Result, refused, time};
+use crate::archive::shipping::error::{Result, ShippingError, refused, time};
 use crate::archive::shipping::repository::Until;
 use crate::archive::shipping::singleton::Singleton;
 use crate::kvs::Kvs;
@@ -131,7 +131,11 @@ impl Standby {
         let (Some(_), source) = self.task.source().ok()? else { return None };
         let status = self.task.status();
         Some(StandbyStatus {
-            phase: source.promote_at_ms.map_or(status.phase, |_| StandbyPhase::Promoting),
+            phase: match source {
+                Source { promote_at_ms: Some(_), .. } => StandbyPhase::Promoting,
+                Source { base: Some(_), records_ms: None, .. } => StandbyPhase::Loading,
+                _ => status.phase,
+            },
             cluster: source.base.map(|base| base.after.cluster),
             records_ms: source.records_ms,
             lag_ms: match status.time_ms {
@@ -215,6 +219,9 @@ impl Standby {
         }
         match located {
             Ok(Ok(point)) => Ok(point.time_ms),
+            Ok(Err(
+                error @ (ShippingError::OutsideSpan { .. } | ShippingError::SeveralClusters { .. }),
+            )) => Err(error),
             Ok(Err(error)) => Err(refused(format!("{error}; {FORCE}"))),
             Err(_elapsed) => Err(refused(format!(
                 "{} doesn't respond; {FORCE}",

@@ -91,6 +91,11 @@ impl Follower<'_> {
 
     async fn start_from(&self, base: BaseId) -> Result<()> {
         let (theirs, ours) = (self.repository.base(&base).await?.hashing, self.writer.hashing);
+        if theirs.has_groups() != ours.has_groups() {
+            return Err(refused(
+                "a ring of the first release hashes keys differently, so it can't have a standby; move its data to a new ring",
+            ));
+        }
         if theirs != ours {
             return Err(refused(format!(
                 "the primary has {} buckets and a hash length of {}, but this cluster has {} and {}; create it again with the primary's settings",
@@ -138,17 +143,16 @@ impl Follower<'_> {
             self.repository.archive(&base, BaseUsers::default()).await?;
         self.task
             .update(|it| (it.phase, it.time_ms, it.error) = (StandbyPhase::Loading, None, None));
+        self.set_records_time(None).await?;
         self.writer.load(archive, users).await?;
-        self.records_loaded(id).await?;
+        self.set_records_time(Some(id.time_ms)).await?;
         // The segments may have more entries up to the base's time.
         self.writer.set_checkpoint(id.after.number, DONE, id.time_ms.saturating_sub(1)).await
     }
 
-    async fn records_loaded(&self, base: &BaseId) -> Result<()> {
+    async fn set_records_time(&self, time_ms: Option<u64>) -> Result<()> {
         self.task
-            .change(self.writer.id, Some(self.writer.id), |source| {
-                source.records_ms = Some(base.time_ms)
-            })
+            .change(self.writer.id, Some(self.writer.id), |source| source.records_ms = time_ms)
             .await
     }
 
@@ -282,6 +286,6 @@ impl Follower<'_> {
         let (_file, (archive, ())) =
             self.repository.archive(&self.repository.base(id).await?, ()).await?;
         self.writer.load_records(archive).await?;
-        self.records_loaded(id).await
+        self.set_records_time(Some(id.time_ms)).await
     }
 }

@@ -96,6 +96,7 @@ pub(super) struct Source {
     pub(super) load: u64,
     /// The node that may load the base.
     pub(super) loader: Option<NodeId>,
+    /// `None` until the base is completely loaded.
     pub(super) records_ms: Option<u64>,
     /// The time that a promotion advances to.
     pub(super) promote_at_ms: Option<u64>,
