@@ -20,6 +20,8 @@ use crate::location::local;
 const THREADS_MAX: usize = 16;
 /// The number of threads that delete files. On a network file system, each deletion is a round trip.
 const DELETING_THREADS: usize = 4;
+/// Objects leave an eighth of the file system free, up to this much. Segments would otherwise fill it while archives fail.
+const FREE_BYTES_MAX: u64 = 1 << 30;
 const DRAFT_PREFIX: &str = ".draft-";
 /// A draft of this age has no writer. If it does have one, that writer fails and retries.
 const DRAFT_AGE_MAX: Duration = Duration::from_secs(600);
@@ -72,6 +74,7 @@ impl Storage for Directory {
             if is_first {
                 delete_drafts(dir);
             }
+            check_free_space(dir, bytes.len() as u64)?;
             let (file, draft) = temporary_file(dir, DRAFT_PREFIX)?.into_parts();
             let mut file = reserve.guard(file);
             file.write_all(&bytes)?;
@@ -145,6 +148,20 @@ impl Storage for Directory {
         check_name(name)?;
         Ok(Box::new(self.with_path(name, |path| File::open(path).map(|_| path.to_owned())).await?))
     }
+}
+
+/// Fails if `bytes` more would nearly fill the file system of `dir`, unless that reports no size.
+fn check_free_space(dir: &Path, bytes: u64) -> io::Result<()> {
+    let Ok(stat) = rustix::fs::statvfs(dir) else { return Ok(()) };
+    let [total, free] = [stat.f_blocks, stat.f_bavail].map(|it| it.saturating_mul(stat.f_frsize));
+    let kept = (total / 8).min(FREE_BYTES_MAX);
+    if total == 0 || free >= kept + bytes {
+        return Ok(());
+    }
+    let problem = format!(
+        "the disk is nearly full: {free} bytes are free, and {kept} must stay free; free up disk space, or keep fewer backups"
+    );
+    Err(io::Error::new(ErrorKind::StorageFull, problem))
 }
 
 /// Durably creates the missing directories from `root` down to `dir`, all of them private.
