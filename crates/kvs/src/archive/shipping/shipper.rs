@@ -26,7 +26,7 @@ const ROUNDS_PER_LISTING: u64 = 5;
 /// A node without a repository switches shipping off once no node has shipped for this long.
 const ABANDONED: Duration = Duration::from_secs(60);
 
-const VANISHED: &str = "the last segment is not at the destination";
+const VANISHED: &str = "a recent segment is not at the destination";
 
 /// The status of a ring's continuous backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,12 +77,16 @@ pub struct Shipper {
     pub(super) task: Singleton<ShippingStatus>,
     repository: Option<Repository>,
     started: Instant,
+    /// The ring's chain at that time.
+    first_chain: u64,
 }
 
 impl Shipper {
     /// Creates the node's only shipper. Without a repository, it observes the other nodes.
     pub fn new(kvs: &Kvs, repository: Option<Repository>) -> Self {
-        Self { task: Singleton::new(kvs), repository, started: Instant::now() }
+        let task = Singleton::new(kvs);
+        let first_chain = task.ring().map_or(0, |(_, layout)| layout.shipping().chain);
+        Self { task, repository, started: Instant::now(), first_chain }
     }
 
     /// Ships whenever no other node does, unless the ring is a standby. Returns only in an embedded store.
@@ -176,13 +180,17 @@ impl Shipper {
             return self.begin_chain(state, gap).await;
         }
         let mut last = match self.last_segment(&start).await {
+            Ok(Some(segment)) if self.follows_hole(&segment.header.id).await? => {
+                return self.begin_chain(state, Some(VANISHED.to_owned())).await;
+            }
             Ok(Some(segment)) => (segment.header, segment.checksum),
             Ok(None) if self.task.status().last == start => {
                 (Header { id: start, ..Header::default() }, Checksum::default())
             }
             Ok(None) => {
-                // The node that began the chain may have stopped before its first segment.
-                let had_segments = self.task.status().last.is_in_chain_of(&start)
+                // The node that began the chain may have stopped before its first segment. A node that has started since can't tell.
+                let had_segments = state.chain <= self.first_chain
+                    || self.task.status().last.is_in_chain_of(&start)
                     || !self.bases_of(&start).await?.is_empty();
                 return self.begin_chain(state, had_segments.then(|| VANISHED.to_owned())).await;
             }
@@ -209,8 +217,7 @@ impl Shipper {
                     sleep(INTERVAL / 3).await;
                     return Ok(());
                 };
-                // A directory may have been unmounted or replaced without any error.
-                if last.0.id.number > 0 && !self.repository()?.exists(&last.0.id.name()).await? {
+                if self.follows_hole(&stored.0.id).await? {
                     return self.begin_chain(state, Some(VANISHED.to_owned())).await;
                 }
                 last = stored;
@@ -226,6 +233,11 @@ impl Shipper {
             sleep_until(next_round).await;
         }
         Ok(())
+    }
+
+    /// Returns whether the segment before `id` is missing. A directory may have been unmounted or replaced without any error.
+    async fn follows_hole(&self, id: &SegmentId) -> Result<bool> {
+        Ok(id.number > 1 && !self.repository()?.exists(&id.at(id.number - 1).name()).await?)
     }
 
     async fn round_failed(&self, state: &Shipping, error: RoundError) -> Result<()> {
