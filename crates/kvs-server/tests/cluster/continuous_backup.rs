@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
+use kvs_testkit::Disk;
 use redis::cmd;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -111,6 +112,60 @@ fn writes_continue_without_the_destination_and_a_gap_gets_a_new_base() {
     );
     assert_eq!(restore(&to).client().retry::<u64>(cmd("GET").arg("count")), count);
     assert_eq!(files(&to.join("log/bases"), "").len(), 2, "each chain needs only one base");
+}
+
+#[test]
+fn segments_that_vanish_during_a_restart_are_a_gap() {
+    let backups = TempDir::new().unwrap();
+    let log = backups.path().join("log");
+    let mut node = Node::started(&shipping_to(backups.path()));
+    wait_until_shipped(&node);
+    let segments = log.join(files(backups.path(), ".zip")[0].split('-').nth(1).unwrap());
+    let mut restart_after = |damage: &dyn Fn()| {
+        node.terminate();
+        damage();
+        node.start();
+        wait_until_shipped(&node)["continuous"]["gap"].is_object()
+    };
+    let last_but_one = || segments.join(files(&segments, ".segment").iter().nth_back(1).unwrap());
+    let has_gap = [
+        restart_after(&|| ()),
+        restart_after(&|| fs::remove_file(last_but_one()).unwrap()),
+        restart_after(&|| fs::remove_dir_all(&log).unwrap()),
+    ];
+    assert_eq!(has_gap, [false, true, true]);
+}
+
+#[test]
+fn segments_leave_free_space_on_a_separate_disk() {
+    let Some(disk) = Disk::mount(64) else { return };
+    let node = Node::started(&shipping_to(disk.path()));
+    wait_until_shipped(&node);
+    disk.fill_but(4);
+    let status = wait_for(&node, |status| status["continuous"]["error"].is_string());
+    assert_contains(&status.to_string(), &["must stay free"]);
+    node.client().retry::<()>(cmd("SET").arg("coins").arg(7));
+
+    disk.grow(128);
+    assert!(wait_until_shipped(&node)["continuous"]["gap"].is_null());
+    assert_eq!(restore(disk.path()).client().retry::<u64>(cmd("GET").arg("coins")), 7);
+}
+
+#[test]
+fn a_full_node_can_log_a_flush() {
+    let (Some(disk), backups) = (Disk::mount(400), TempDir::new().unwrap()) else { return };
+    let mut node = Node::temporary(&shipping_to(backups.path()));
+    node.data = disk.store();
+    node.start();
+    wait_until_shipped(&node);
+    let mut client = node.client();
+    client.retry::<()>(cmd("SET").arg("coins").arg(7));
+    disk.fill_but(24);
+    until_true("the full node accepts writes", || {
+        client.send::<()>(cmd("SET").arg("large").arg("x".repeat(300_000))).is_err()
+    });
+    client.retry::<()>(&cmd("FLUSHALL"));
+    assert!(!client.retry::<bool>(cmd("EXISTS").arg("coins")));
 }
 
 #[test]
