@@ -39,7 +39,7 @@ pub(crate) enum DumpCommand {
     /// Write an ordinary archive of any time in a continuous backup; needs no store
     ///
     /// The log is replayed onto its base, the last scheduled backup before that time. Plain records have no log, so they
-    /// are as of the base. TMPDIR needs space for the uncompressed base and log.
+    /// are as of the base. TMPDIR needs space for twice the uncompressed base and log.
     #[cfg(feature = "server")]
     Replay(ReplayArgs),
     /// Read a whole archive, check it for damage, and show what it holds; needs no store

@@ -60,7 +60,7 @@ type OnProgress<'a> = &'a mut (dyn FnMut(ReplayProgress) + Send);
 
 impl Repository {
     /// Writes the state at `point` to the archive `path`, which appears only if all segments are intact. It needs space in the
-    /// temporary directory for the uncompressed base and segments.
+    /// temporary directory for twice the uncompressed base and segments.
     #[boxed]
     pub async fn replay(
         &self,
@@ -79,16 +79,16 @@ impl Repository {
             base: self.0.describe(&base.archive),
             ..Replayed::default()
         };
-        let mut rows = Rows { sorter: Sorter::keeping_last(), flushes: BTreeMap::new() };
+        let mut rows = Rows { sorter: Sorter::keeping_last(), flushes: BTreeMap::new(), bytes: 0 };
 
         let (file, (archive, ())) = self.archive(&base, ()).await?;
         let (mut pages, mut count) = (archive.all_pages(|_| {}), 0);
         while let Some(page) = pages.try_next().await? {
-            check_space(reserve)?;
+            rows.check_space(reserve)?;
             count += page.len() as u64;
             for StoredRow { key, value } in page {
                 let bucket = base.hashing.bucket(ring_key(&key)?.1.partition());
-                rows.sorter.add(prefixed(bucket.0, &key), prefixed(0, &value)).await?;
+                rows.add(prefixed(bucket.0, &key), prefixed(0, &value)).await?;
             }
             progress(ReplayProgress::Base(count));
         }
@@ -97,7 +97,7 @@ impl Repository {
         let (mut cut, mut segments) =
             (Cut::new(base.offsets, time_ms), self.segments(base.id.after, Some(base.previous)));
         while let Some((header, runs)) = segments.try_next().await? {
-            check_space(reserve)?;
+            rows.check_space(reserve)?;
             for run in runs {
                 let bucket = run.bucket;
                 for (_, writes) in cut.select(run) {
@@ -121,9 +121,26 @@ impl Repository {
 struct Rows {
     sorter: Sorter,
     flushes: BTreeMap<u32, u32>,
+    /// The size of all that was added.
+    bytes: u64,
 }
 
 impl Rows {
+    async fn add(&mut self, key: Vec<u8>, value: Vec<u8>) -> Result<()> {
+        self.bytes += (key.len() + value.len()) as u64;
+        Ok(self.sorter.add(key, value).await?)
+    }
+
+    /// Fails if the sort's next file could use disk space that a store needs. That file may be a merge of all earlier ones.
+    fn check_space(&self, reserve: ReserveGuard) -> Result<()> {
+        let (dir, bytes) = (std::env::temp_dir(), self.bytes + Pool::Sorting.bytes() as u64);
+        let checked = File::open(&dir).and_then(|dir| reserve.guard(dir).check_space(bytes));
+        checked.map_err(|cause| ShippingError::Storage {
+            name: format!("{} (TMPDIR)", dir.display()),
+            cause,
+        })
+    }
+
     async fn apply(&mut self, Bucket(bucket): Bucket, writes: &Writes) -> Result<()> {
         let flushes = self.flushes.entry(bucket).or_default();
         *flushes += u32::from(writes.is_flush());
@@ -141,7 +158,7 @@ impl Rows {
             })?;
         }
         for (key, value) in rows {
-            self.sorter.add(key, value).await?;
+            self.add(key, value).await?;
         }
         Ok(())
     }
@@ -178,17 +195,6 @@ impl Rows {
         }
         Ok(writer.finish().await?)
     }
-}
-
-/// Fails if the sort's next file would use disk space that a store needs.
-fn check_space(reserve: ReserveGuard) -> Result<()> {
-    let dir = std::env::temp_dir();
-    let checked = File::open(&dir)
-        .and_then(|dir| reserve.guard(dir).check_space(Pool::Sorting.bytes() as u64));
-    checked.map_err(|cause| ShippingError::Storage {
-        name: format!("{} (TMPDIR)", dir.display()),
-        cause,
-    })
 }
 
 fn prefixed(number: u32, bytes: &[u8]) -> Vec<u8> {
