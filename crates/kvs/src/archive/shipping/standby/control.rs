@@ -132,8 +132,8 @@ impl Standby {
         let status = self.task.status();
         Some(StandbyStatus {
             phase: match source {
-                Source { promote_at_ms: Some(_), .. } => StandbyPhase::Promoting,
                 Source { base: Some(_), records_ms: None, .. } => StandbyPhase::Loading,
+                Source { promote_at_ms: Some(_), .. } => StandbyPhase::Promoting,
                 _ => status.phase,
             },
             cluster: source.base.map(|base| base.after.cluster),
