@@ -80,6 +80,7 @@ impl Bucket {
         }
     }
 
+    /// Returns whether an object exists. A denied request is an error here, or expired credentials would end the chain.
     pub(in crate::location) async fn exists(&self, key: &str) -> io::Result<bool> {
         match self.client.head(&parse_key(key)?).await {
             Err(object_store::Error::NotFound { .. }) => Ok(false),

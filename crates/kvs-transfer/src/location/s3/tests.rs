@@ -249,6 +249,7 @@ async fn a_listing_from_an_offset_has_only_later_names_in_the_directory() {
     let server = Mock::start(|_, _| None).await;
     server.with_store(|store| store.keys = vec!["log/1", "log/2", "log/3/4", "log/5"]);
     assert_eq!(patient(&server).names_after("log", "1", None).await.unwrap(), ["2", "5"]);
+    assert_eq!(patient(&server).names_after("log", "1", Some("2")).await.unwrap(), ["2"]);
 }
 
 fn owned(variables: &[(&str, &str)]) -> Vec<(String, String)> {
