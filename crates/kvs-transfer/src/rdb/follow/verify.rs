@@ -97,7 +97,7 @@ pub async fn verify(
 async fn until_imported(target: &Target, id: &str, offset: u64) -> Result<bool> {
     while let Some(state) = State::read(target).await? {
         if !state.is_renewed(target).await? {
-            target.monitor.note("an import was interrupted, so its keys don't expire; resume it, or run `kvs import --finish`");
+            target.monitor.note("an import was interrupted, so its keys may not expire; resume it, or run `kvs import --finish`");
             break;
         }
         if state.cursor.is_some_and(|cursor| state.id != id || cursor.offset >= offset) {
