@@ -58,6 +58,8 @@ fn every_pair_of_operations_has_a_pinned_seed() {
 #[test]
 #[ignore = "takes a minute: cargo xtask test --thorough"]
 fn logs_are_shipped_during_long_operations() {
-    let scenario = Scenario::new(4, Some(3)).during(&[Move, Rebalance, Builds]);
-    assert_eq!(run(scenario.with_shipping()).violations, []);
+    for operations in [&[Move, Rebalance, Builds][..], &[Restore]] {
+        let scenario = Scenario::new(4, Some(3)).during(operations);
+        assert_eq!(run(scenario.with_shipping()).violations, []);
+    }
 }
