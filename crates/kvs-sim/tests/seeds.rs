@@ -480,6 +480,15 @@ fn shipping_covers_single_replicas() {
     }
 }
 
+/// Each node notices the jump at another time.
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn stamps_stay_causal_when_all_clocks_jump_ahead() {
+    let scenario = Scenario::new(18, None).with_shipping();
+    assert!(scenario.faults.iter().any(|(_, fault)| matches!(fault, Fault::Sleep(_))));
+    ship_correctly(scenario);
+}
+
 in_parts!(shipping_is_correct_under_faults, u64, 2..=7, |seeds| {
     for seed in seeds {
         ship_correctly(Scenario::new(seed, Some(3)).with_shipping());

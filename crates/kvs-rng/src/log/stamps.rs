@@ -5,12 +5,14 @@
 //! milliseconds: a node never stamps below a time that it has seen in an entry, in a forwarded command or in a reply. (See Lamport,
 //! *Time, Clocks, and the Ordering of Events in a Distributed System*, 1978.)
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, OnceLock};
 
-use kvs_core::env::Clock;
+use kvs_core::env::{Clock, SteadyClock, TimeFloor};
 use kvs_core::internal::simulated::Safeguard;
+
+use crate::log::Logs;
 
 /// The first byte of a message that starts with a stamp. Other messages start with their version, 1.
 const STAMPED: u8 = 2;
@@ -20,6 +22,8 @@ const LEAD_MAX_MS: u64 = 60_000;
 /// A node's source of stamps.
 pub(crate) struct Stamps {
     clock: Arc<dyn Clock>,
+    /// On a node, the same clock.
+    ring_time: OnceLock<Arc<SteadyClock>>,
     is_on: AtomicBool,
     /// The latest stamp that this node has issued or seen.
     latest_ms: AtomicU64,
@@ -27,7 +31,7 @@ pub(crate) struct Stamps {
 
 impl Stamps {
     pub(crate) fn new(clock: Arc<dyn Clock>, is_on: bool) -> Self {
-        Self { clock, is_on: is_on.into(), latest_ms: 0.into() }
+        Self { clock, ring_time: OnceLock::new(), is_on: is_on.into(), latest_ms: 0.into() }
     }
 
     /// Returns whether the ring ships its logs.
@@ -67,22 +71,65 @@ impl Stamps {
         stamp_ms <= self.clock.now_ms().saturating_add(LEAD_MAX_MS) || !self.clock.is_confirmed()
     }
 
-    /// Puts the latest stamp in front of a message, if the ring ships its logs.
+    /// Puts the latest stamp and the floor of the ring's time in front of a message, if the ring ships its logs.
     pub(crate) fn attach(&self, mut message: Vec<u8>) -> Vec<u8> {
         if self.is_on() {
-            message.splice(
-                ..0,
-                [STAMPED].into_iter().chain(self.latest_ms.load(SeqCst).to_be_bytes()),
-            );
+            let stamp_ms = self.latest_ms.load(SeqCst);
+            let floor = self.ring_time.get().map(|clock| clock.floor()).unwrap_or_default();
+            let fields = [stamp_ms, floor.resets, floor.time_ms].map(u64::to_be_bytes);
+            message.splice(..0, [STAMPED].iter().chain(fields.as_flattened()).copied());
         }
         message
     }
 
     /// Observes the stamp of a message if it has one, and returns the rest.
     pub(crate) fn receive<'a>(&self, message: &'a [u8]) -> &'a [u8] {
-        let stamped = message.strip_prefix(&[STAMPED]).and_then(<[u8]>::split_first_chunk);
-        let Some((stamp, rest)) = stamped else { return message };
-        self.observe(u64::from_be_bytes(*stamp));
+        let Some((stamp_ms, floor, rest)) = split(message) else { return message };
+        // If all system clocks have jumped ahead, the sender may have noticed that first. Resets are left to the clock monitor.
+        if !self.is_plausible(stamp_ms)
+            && let Some(clock) = self.ring_time.get().filter(|it| it.floor().resets == floor.resets)
+        {
+            clock.raise(floor);
+        }
+        self.observe(stamp_ms);
         rest
+    }
+}
+
+/// The inverse of [`Stamps::attach`].
+fn split(message: &[u8]) -> Option<(u64, TimeFloor, &[u8])> {
+    let mut rest = message.strip_prefix(&[STAMPED])?;
+    let mut next = || rest.split_off(..size_of::<u64>())?.try_into().ok().map(u64::from_be_bytes);
+    let (stamp_ms, floor) = (next()?, TimeFloor { resets: next()?, time_ms: next()? });
+    Some((stamp_ms, floor, rest))
+}
+
+impl Logs {
+    /// Lets stamped messages advance `clock`, which must be the clock of these logs.
+    pub(crate) fn share_ring_time(&self, clock: Arc<SteadyClock>) {
+        let _ = self.driver.stamps.ring_time.set(clock);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_core::env::ManualClock;
+
+    use super::*;
+
+    fn stamps(floor: TimeFloor) -> Stamps {
+        let clock = Arc::new(SteadyClock::new(Arc::new(ManualClock::new(1_000))));
+        clock.raise(floor);
+        Stamps { ring_time: clock.clone().into(), ..Stamps::new(clock, true) }
+    }
+
+    #[test]
+    fn a_stamp_far_ahead_counts_unless_it_is_from_before_a_reset() {
+        let sender = stamps(TimeFloor { resets: 0, time_ms: 10 * LEAD_MAX_MS });
+        for (resets, expected) in [(0, sender.next()), (1, 1_000)] {
+            let receiver = stamps(TimeFloor { resets, time_ms: 0 });
+            assert_eq!(receiver.receive(&sender.attach(vec![1, 7])), [1, 7]);
+            assert_eq!(receiver.next(), expected);
+        }
     }
 }
