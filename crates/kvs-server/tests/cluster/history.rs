@@ -16,7 +16,7 @@ use kvs_testkit::StopOnDrop;
 use redis::{FromRedisValue, cmd};
 
 use crate::client::Client;
-use crate::until;
+use crate::{until, until_true};
 
 /// The number of concurrent clients.
 const CLIENTS: u64 = 8;
@@ -79,6 +79,13 @@ impl History {
             || format!("only {} of {goal} calls succeeded", count()),
             || (count() >= goal).then_some(()),
         );
+    }
+
+    /// Waits for `more` calls with any outcome.
+    #[track_caller]
+    pub(crate) fn wait_for_attempts(&self, more: usize) {
+        let goal = self.records().len() + more;
+        until_true("the calls don't return", || self.records().len() >= goal);
     }
 
     /// Asserts that all nodes return the same feed, that its ids are 1, 2, 3, …, and that each acknowledged entry

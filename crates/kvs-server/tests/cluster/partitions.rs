@@ -72,7 +72,8 @@ fn histories(
         // A partition, a crash and a pause together.
         links.partition(&[0, 1], &[2, 3, 4]);
         cluster[2].kill();
-        history.wait_for_calls(10);
+        // Each entity may now have one replica on each side, and so no majority.
+        history.wait_for_attempts(CALLS_PER_PARTITION);
         links.heal();
         cluster[3].freeze();
         cluster[2].start();
