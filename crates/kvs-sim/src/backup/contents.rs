@@ -60,9 +60,15 @@ impl Contents {
 
     /// Like [`read`](Self::read), but has the contents of files instead of chunks, which a failed upload may leave behind.
     pub(crate) async fn read_with_files(kvs: &Kvs) -> Probed<Self> {
+        let mut names: Vec<EntityName> =
+            kvs.entities().all_databases().names("").try_collect().await?;
+        names.retain(|it| it.kind == "directory");
+        // A restore removes the rows of deleted files too.
+        for (database, name) in names.iter().map(|it| Database::split(&it.name)) {
+            kvs.database(database).files(name).cleanup().await?;
+        }
         let mut all = Self::read(kvs).await?.filter(|name| !name.contains("kvs/chunk/"));
-        let names: Vec<EntityName> = kvs.entities().all_databases().names("").try_collect().await?;
-        for EntityName { name, .. } in names.into_iter().filter(|it| it.kind == "directory") {
+        for EntityName { name, .. } in names {
             let files = Stored { rows: read_files(kvs, &name).await?, expires_at_ms: None };
             all.0.insert(format!("files {}", name.escape_ascii()), files);
         }

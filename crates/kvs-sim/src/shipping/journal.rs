@@ -92,6 +92,10 @@ impl Journal {
         let (times, prefix, mut stamps) = (0..=u64::MAX, Some(PREFIX.into()), BTreeMap::new());
         let filter = ChangeFilter { cluster: None, times, database: None, prefix, is_exact: false };
         let mut add = |change: Change| {
+            // The replacing restore of a drill writes all keys again.
+            if change.database.is_none() {
+                return ControlFlow::Break(());
+            }
             if let Some(id) = id_of(&change.key) {
                 stamps.entry(id).or_insert(change.time_ms);
             }

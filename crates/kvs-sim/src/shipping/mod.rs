@@ -64,6 +64,13 @@ pub struct Progress {
     pub(crate) accepted_writes: usize,
 }
 
+impl Progress {
+    /// Retention keeps only seconds here, so it would delete the time that a promotion has chosen.
+    fn may_prune(&self) -> bool {
+        self.needs_pruning && (!self.wants_promotion || self.promotion.is_some())
+    }
+}
+
 impl ContinuousBackup {
     /// Locks and returns the progress.
     pub fn progress(&self) -> MutexGuard<'_, Progress> {

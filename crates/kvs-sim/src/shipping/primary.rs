@@ -38,7 +38,7 @@ impl ContinuousBackup {
             loop {
                 context.pause(POLL_MS_MAX).await;
                 let Ok(mut last_ms) = self.last_base_ms.try_lock() else { continue };
-                if self.progress().needs_pruning && prune(&shipper, &*storage).await.is_ok() {
+                if self.progress().may_prune() && prune(&shipper, &*storage).await.is_ok() {
                     self.progress().needs_pruning = false;
                 }
                 let is_due = matches!(
