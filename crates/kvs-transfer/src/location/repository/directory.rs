@@ -159,7 +159,7 @@ fn check_free_space(dir: &Path, bytes: u64) -> io::Result<()> {
         return Ok(());
     }
     let problem = format!(
-        "the disk is nearly full: {free} bytes are free, and {kept} must stay free; free up disk space, or keep fewer backups"
+        "the disk is nearly full: {free} bytes are free, and {kept} must stay free; free up disk space, for example by deleting the oldest archives"
     );
     Err(io::Error::new(ErrorKind::StorageFull, problem))
 }

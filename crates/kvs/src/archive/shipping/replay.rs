@@ -136,7 +136,7 @@ impl Rows {
         let (dir, bytes) = (std::env::temp_dir(), self.bytes + Pool::Sorting.bytes() as u64);
         let checked = File::open(&dir).and_then(|dir| reserve.guard(dir).check_space(bytes));
         checked.map_err(|cause| ShippingError::Storage {
-            name: format!("{} (TMPDIR)", dir.display()),
+            name: format!("{} (TMPDIR) for up to {bytes} more bytes", dir.display()),
             cause,
         })
     }

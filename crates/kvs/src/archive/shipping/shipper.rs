@@ -77,7 +77,7 @@ pub struct Shipper {
     pub(super) task: Singleton<ShippingStatus>,
     repository: Option<Repository>,
     started: Instant,
-    /// The ring's chain at that time.
+    /// The ring's chain when this node started.
     first_chain: u64,
 }
 
