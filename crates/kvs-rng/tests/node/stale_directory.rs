@@ -7,7 +7,9 @@ use kvs_rng::node::{Node, NodeError};
 use kvs_rng::replica::{Condition, ReplicaError};
 
 use crate::entities::add;
-use crate::support::{Machine, all_up, assert_reads_at_once, cluster, copy, until, write_keys};
+use crate::support::{
+    Machine, all_up, assert_reads, assert_reads_at_once, cluster, copy, until, write_keys,
+};
 
 const KEYS: usize = 20;
 
@@ -147,7 +149,8 @@ async fn assert_detected_by_restarted_peers(starts_missed: usize) {
         machines[2].crash().await;
         assert_eq!(machines[2].condition().await, Condition::OldFolder);
     }
-    assert_reads_at_once(&machines[0..=0], KEYS, "newer").await;
+    // The first node started before the second, and may still be waiting to reconnect.
+    assert_reads(&machines[0..=0], KEYS, Some("newer")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
