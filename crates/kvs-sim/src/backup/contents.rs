@@ -10,6 +10,9 @@ use kvs_core::{CallOptions, Database, RecordPlace, Result};
 use crate::clock::SKEW_MAX_MS;
 use crate::probes::Probed;
 
+/// The start of the keys of a directory's extents, which its garbage markers follow.
+const EXTENTS: &[u8] = &[0x11];
+
 /// The entities of all databases and the records, by a readable name.
 pub(crate) struct Contents(BTreeMap<String, Stored>);
 
@@ -58,17 +61,15 @@ impl Contents {
         Ok(Self(all))
     }
 
-    /// Like [`read`](Self::read), but has the contents of files instead of chunks, which a failed upload may leave behind.
+    /// Like [`read`](Self::read), but has the contents of files instead of chunks, extents and garbage markers. A restore cleans up
+    /// those that deleted files and failed uploads have left behind.
     pub(crate) async fn read_with_files(kvs: &Kvs) -> Probed<Self> {
-        let mut names: Vec<EntityName> =
-            kvs.entities().all_databases().names("").try_collect().await?;
-        names.retain(|it| it.kind == "directory");
-        // A restore removes the rows of deleted files too.
-        for (database, name) in names.iter().map(|it| Database::split(&it.name)) {
-            kvs.database(database).files(name).cleanup().await?;
-        }
         let mut all = Self::read(kvs).await?.filter(|name| !name.contains("kvs/chunk/"));
-        for EntityName { name, .. } in names {
+        let names: Vec<EntityName> = kvs.entities().all_databases().names("").try_collect().await?;
+        for EntityName { name, .. } in names.into_iter().filter(|it| it.kind == "directory") {
+            if let Some(directory) = all.0.get_mut(&format!("directory {}", name.escape_ascii())) {
+                directory.rows.retain(|(key, _)| key.as_slice() < EXTENTS);
+            }
             let files = Stored { rows: read_files(kvs, &name).await?, expires_at_ms: None };
             all.0.insert(format!("files {}", name.escape_ascii()), files);
         }
