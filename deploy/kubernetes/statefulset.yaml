@@ -51,7 +51,7 @@ spec:
                     app.kubernetes.io/name: kvs
       containers:
         - name: kvs
-          image: "kvs:0.1.2"
+          image: "kvs:0.1.3"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
