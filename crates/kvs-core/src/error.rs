@@ -41,6 +41,29 @@ impl Outcome {
     }
 }
 
+/// The source of an error that damaged data on disk has caused.
+#[derive(Debug, Error)]
+#[error("the data on disk is damaged ({cause}); {}", self.remedy())]
+pub(crate) struct Damage {
+    /// The engine's message.
+    pub(crate) cause: String,
+    /// Whether other replicas have the data.
+    pub(crate) is_replicated: bool,
+}
+
+impl Damage {
+    pub(crate) fn new(cause: impl ToString) -> Self {
+        Self { cause: cause.to_string(), is_replicated: false }
+    }
+
+    fn remedy(&self) -> &'static str {
+        match self.is_replicated {
+            true => "the node repairs it from another replica, so retry",
+            false => "restore a backup into an empty directory",
+        }
+    }
+}
+
 /// An error from a store.
 ///
 /// [`outcome`](Self::outcome) tells whether anything may have changed, and [`is_retryable`](Self::is_retryable) whether
@@ -402,7 +425,33 @@ impl DbaError {
             | Self::NotOwner { .. } => true,
             Self::Ring { is_retryable, .. } => *is_retryable,
             Self::Halfway { source, .. } => source.is_retryable(),
-            _ => false,
+            error => error.damage().is_some_and(|damage| damage.is_replicated),
+        }
+    }
+
+    /// Returns whether the cause is damaged data on this process's disk. On a node whose data has other replicas, such an
+    /// error is [retryable](Self::is_retryable).
+    ///
+    /// ```
+    /// assert!(!kvs_core::DbaError::Deadline { operation: "get" }.is_damage());
+    /// ```
+    pub fn is_damage(&self) -> bool {
+        self.damage().is_some()
+    }
+
+    /// Returns the engine's own message about the damage, without advice.
+    #[doc(hidden)]
+    pub fn damage_cause(&self) -> Option<&str> {
+        self.damage().map(|damage| damage.cause.as_str())
+    }
+
+    fn damage(&self) -> Option<&Damage> {
+        match self {
+            Self::Engine { source, .. } | Self::Folder { source: Some(source), .. } => {
+                source.downcast_ref()
+            }
+            Self::Halfway { source, .. } => source.damage(),
+            _ => None,
         }
     }
 

@@ -23,3 +23,11 @@ pub mod simulated {
 pub mod staging {
     pub use crate::entity::staging::*;
 }
+
+/// Watching and repairing a store's disk.
+pub mod disk {
+    pub use crate::data_dir::sync_position::Loss;
+    pub use crate::store::disk::{
+        DamageReport, Disk, DiskActivity, Rebuild, STALLED_AFTER, Scrub, Spans, Stall, VitalCopy,
+    };
+}

@@ -6,6 +6,7 @@
 //! ├── LOCK       locked while a handle is open; names the holding process
 //! ├── SYNCED     the synced position of the engine's log, see `sync_position`
 //! ├── CLOCK      the time that the store has reached, see `clock_file`
+//! ├── VITAL      a second copy of a node's identity and votes, see `repair`
 //! └── <engine>/  the engine's own files
 //! ```
 //!
@@ -14,6 +15,7 @@
 //! store.
 
 pub(crate) mod clock_file;
+pub(crate) mod repair;
 pub(crate) mod space;
 pub(crate) mod sync_position;
 
@@ -29,7 +31,7 @@ use crate::env::private;
 use crate::error::{DbaError, Result};
 use clock_file::{CLOCK, ClockFile};
 use space::Space;
-use sync_position::{GAP, LOST, SYNCED, Synced};
+use sync_position::{GAP, LOST, Loss, SYNCED, Synced};
 
 const MARKER: &str = "KVS";
 const LOCK: &str = "LOCK";
@@ -83,6 +85,12 @@ impl Folder {
         };
         if dir.is_new {
             dir.begin().map_err(|error| problem("can't be initialized", error))?;
+        } else if repair::is_of_node(path) {
+            repair::resume(path, engine)
+                .map_err(|error| problem("can't resume a repair", error))?;
+            if !dir.knows_synced() {
+                dir.note_torn();
+            }
         }
         dir.restrict();
         Ok(dir)
@@ -164,6 +172,16 @@ impl Folder {
     pub fn breaks_off(&self, why: &dyn Display) {
         let path = self.path.display();
         tracing::warn!(%path, %why, "discarding a torn log tail, as after a power loss; the lost writes had not been synced");
+        self.note_torn();
+    }
+
+    /// Tells a node that it may have lost writes which it has acknowledged.
+    fn note_torn(&self) {
+        if repair::is_of_node(&self.path)
+            && let Err(error) = sync_position::note_torn(&self.path)
+        {
+            tracing::error!(path = %self.path.display(), %error, "can't create the TORN file");
+        }
     }
 
     /// Returns whether the synced position is known. It is not for a store written by an older release.
@@ -247,16 +265,21 @@ impl Folder {
     fn begin(&self) -> io::Result<()> {
         self.mark(State::Creating)?;
         sync_position::begin(&self.path)?;
-        ClockFile::remove(&self.path)?;
+        if sync_position::loss(&self.path) != Loss::Everything {
+            ClockFile::remove(&self.path)?;
+            ok_if_missing(fs::remove_file(self.path.join(repair::VITAL)))?;
+        }
         ok_if_missing(fs::remove_dir_all(&self.data))?;
         fs::create_dir(&self.data)
     }
 
     fn mark(&self, state: State) -> io::Result<()> {
-        let engine = self.engine;
-        let text = format!("{MAGIC}\nformat {FORMAT}\nengine {engine}\nstate {}\n", state.name());
-        write_atomically(&self.path, MARKER, text.as_bytes())
+        mark(&self.path, self.engine, state)
     }
+}
+
+fn mark(dir: &Path, engine: &str, state: State) -> io::Result<()> {
+    write_atomically(dir, MARKER, state.marker(engine).as_bytes())
 }
 
 impl Drop for Folder {
@@ -291,11 +314,13 @@ enum State {
 }
 
 impl State {
-    fn name(self) -> &'static str {
-        match self {
+    /// Returns the text of the marker file.
+    fn marker(self, engine: &str) -> String {
+        let state = match self {
             Self::Creating => "creating",
             Self::Ready => "ready",
-        }
+        };
+        format!("{MAGIC}\nformat {FORMAT}\nengine {engine}\nstate {state}\n")
     }
 }
 

@@ -10,6 +10,9 @@
 //!
 //! Usually the last writes are the ones that are lost. If later writes have survived, the store is in a state that it was
 //! never in before, and batches may be incomplete. The file `GAP` records that, until `LOST` is removed.
+//!
+//! A node also acknowledges writes that aren't synced yet. So the file `TORN` tells it of a log that broke off after the synced
+//! position. `EMPTIED` tells it that its engine's files were set aside.
 
 use std::fs::{self, File};
 use std::io;
@@ -21,6 +24,24 @@ use parking_lot::Mutex;
 pub(super) const SYNCED: &str = "SYNCED";
 pub(super) const LOST: &str = "LOST";
 pub(super) const GAP: &str = "GAP";
+pub(super) const TORN: &str = "TORN";
+pub(super) const EMPTIED: &str = "EMPTIED";
+
+/// What a store may have lost before it was opened, from least to most.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Loss {
+    /// There is no sign of a loss.
+    #[default]
+    None,
+    /// The log broke off after the last write that is known to be synced, or that write isn't known.
+    Torn,
+    /// The last writes are missing, although some were synced.
+    Tail,
+    /// Synced writes are missing, and later ones have survived.
+    Gap,
+    /// The engine couldn't be opened, and was replaced with an empty one.
+    Everything,
+}
 
 const VERSION: u8 = 1;
 
@@ -94,6 +115,27 @@ pub(super) fn note_gap(dir: &Path) -> io::Result<()> {
     create(dir, GAP)
 }
 
+/// Records that the end of the log may be missing.
+pub(super) fn note_torn(dir: &Path) -> io::Result<()> {
+    create(dir, TORN)
+}
+
+/// Records that the store starts again without its rows.
+pub(super) fn note_emptied(dir: &Path) -> io::Result<()> {
+    create(dir, EMPTIED)
+}
+
+/// Returns the loss that the directory's files record.
+pub(crate) fn loss(dir: &Path) -> Loss {
+    let signs = [
+        (Loss::Everything, dir.join(EMPTIED).exists()),
+        (Loss::Gap, has_gap(dir)),
+        (Loss::Tail, is_lost(dir)),
+        (Loss::Torn, dir.join(TORN).exists()),
+    ];
+    signs.into_iter().find(|(_, is_found)| *is_found).map_or(Loss::None, |(loss, _)| loss)
+}
+
 fn create(dir: &Path, name: &str) -> io::Result<()> {
     File::create(dir.join(name))?;
     File::open(dir)?.sync_all()
@@ -101,14 +143,12 @@ fn create(dir: &Path, name: &str) -> io::Result<()> {
 
 /// Removes the loss markers, once the loss is recorded elsewhere or nothing was lost.
 pub(crate) fn forget_loss(dir: &Path) -> io::Result<()> {
-    remove(&dir.join(LOST))?;
-    remove(&dir.join(GAP))
+    [LOST, GAP, TORN, EMPTIED].iter().try_for_each(|name| remove(&dir.join(name)))
 }
 
 /// Removes all sync state, for a new store.
 pub(super) fn begin(dir: &Path) -> io::Result<()> {
-    remove(&dir.join(SYNCED))?;
-    forget_loss(dir)
+    [SYNCED, LOST, GAP, TORN].iter().try_for_each(|name| remove(&dir.join(name)))
 }
 
 fn remove(path: &Path) -> io::Result<()> {

@@ -45,6 +45,7 @@ mod reclaim;
 mod stats;
 #[cfg(test)]
 mod tests;
+mod volume;
 mod write_set;
 
 use std::error::Error as StdError;
@@ -52,11 +53,13 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::error::Outcome;
+use crate::error::{Damage, Outcome};
 use crate::scan::{Order, Range};
 
 pub use expiry::ExpiryHorizon;
 pub use stats::EngineStats;
+#[doc(hidden)]
+pub use volume::Volume;
 pub use write_set::WriteSet;
 
 /// Whether a call may block on disk I/O.
@@ -74,8 +77,7 @@ pub enum Wait {
 
 impl Wait {
     /// Returns `WouldBlock` unless blocking is allowed.
-    #[allow(dead_code, reason = "the memory engine never blocks")]
-    fn may_block(self) -> EngineResult<()> {
+    pub(crate) fn may_block(self) -> EngineResult<()> {
         match self {
             Self::Never => Err(EngineError::WouldBlock),
             Self::Allowed => Ok(()),
@@ -107,6 +109,47 @@ impl EngineError {
     pub fn write(source: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         Self::Failed { outcome: Outcome::Unknown, source: source.into() }
     }
+
+    /// Marks this error as caused by damaged data, such as a wrong checksum or a sector that can't be read. A node of a ring
+    /// then uses other replicas, and repairs itself.
+    ///
+    /// ```
+    /// use kvs_core::engine::EngineError;
+    ///
+    /// assert!(EngineError::read("wrong checksum").into_damage().is_damage());
+    /// assert!(!EngineError::read("too many open files").is_damage());
+    /// ```
+    #[must_use]
+    pub fn into_damage(self) -> Self {
+        match self {
+            Self::Failed { outcome, source } if !source.is::<Damage>() => {
+                Self::Failed { outcome, source: Box::new(Damage::new(source)) }
+            }
+            error => error,
+        }
+    }
+
+    /// Returns whether this error is [marked as damage](Self::into_damage).
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Self::Failed { source, .. } if source.is::<Damage>())
+    }
+}
+
+/// A kind of call to a disk.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Io {
+    Read,
+    Write,
+    /// A sync, or a write that includes one.
+    Sync,
+}
+
+/// Verifies an engine's files against their checksums, without using or filling the engine's cache.
+#[doc(hidden)]
+pub trait Verifier: Send {
+    /// Verifies up to about a MiB. Returns the number of bytes, or `None` at the end. May block.
+    fn step(&mut self) -> EngineResult<Option<u64>>;
 }
 
 /// The result of an engine call.
@@ -181,6 +224,32 @@ pub trait Engine: Send + Sync + 'static {
     /// before it calls [`sync`](Self::sync). Zero for real disks.
     fn sync_time(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// Returns whether calls of this kind hang on a simulated disk, which then returns `WouldBlock` unless it may block.
+    /// The caller waits on the runtime's clock.
+    #[doc(hidden)]
+    fn hangs(&self, _io: Io) -> bool {
+        false
+    }
+
+    /// Returns the place where the engine keeps its files, if it has one.
+    #[doc(hidden)]
+    fn volume(&self) -> Option<Box<dyn Volume>> {
+        let (path, engine) = (self.folder()?.to_owned(), self.name());
+        Some(Box::new(volume::Directory { path, engine, open: None }))
+    }
+
+    /// Returns a verifier for the engine's files. Without one, a scrub reads all rows. May block.
+    #[doc(hidden)]
+    fn verifier(&self) -> Option<Box<dyn Verifier>> {
+        None
+    }
+
+    /// Moves all writes from the engine's log into its tables. May block.
+    #[doc(hidden)]
+    fn flush(&self) -> EngineResult<()> {
+        Ok(())
     }
 
     /// Returns the temporary disk space that compaction may need beyond a few write buffers. The store keeps that much

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::Store;
 use crate::data_dir::{self, clock_file::ClockFile};
+use crate::engine::Engine;
 use crate::env::{Env, SteadyClock};
 use crate::error::Result;
 

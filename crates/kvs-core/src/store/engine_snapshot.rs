@@ -18,6 +18,8 @@ use crate::scan::{Order, Range, is_empty};
 /// this is dropped.
 pub struct EngineSnapshot {
     engine: &'static str,
+    /// Keeps a rebuild from replacing the engine.
+    _open: std::sync::Arc<()>,
     /// Each caller waits for its reply, so the queue is no longer than the number of callers.
     requests: mpsc::Sender<Request>,
 }
@@ -57,7 +59,11 @@ impl Store {
         started.map_err(|error| failed(name, EngineError::read(error)))?;
         let is_taken = from_thread(taken).await.unwrap_or_else(|| Err(panicked()));
         let is_taken = is_taken.map_err(|error| failed(name, error))?;
-        Ok(is_taken.then_some(EngineSnapshot { engine: name, requests }))
+        Ok(is_taken.then_some(EngineSnapshot {
+            engine: name,
+            _open: self.engine.snapshots.clone(),
+            requests,
+        }))
     }
 }
 

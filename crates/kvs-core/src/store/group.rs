@@ -10,8 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::disk::Monitor;
 use super::sync::Poison;
-use crate::engine::{Engine, EngineError, EngineResult, Wait};
+use crate::engine::{Engine, EngineError, EngineResult, Io, Wait};
 use crate::env::in_background;
 use crate::error::{DbaError, Outcome, Result};
 
@@ -21,13 +22,13 @@ pub(super) struct GroupSync {
 }
 
 struct Shared {
-    engine: Arc<dyn Engine>,
+    engine: Arc<Monitor>,
     poison: Arc<Poison>,
     /// The number of writes made without their own sync.
     written: AtomicU64,
     progress: watch::Sender<Progress>,
-    /// Whether a sync job is running. It exits only when nothing is left to sync.
-    is_running: Mutex<bool>,
+    /// While a sync job is running, the number of writes that it must sync before it exits.
+    wanted: Mutex<Option<u64>>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -38,13 +39,13 @@ struct Progress {
 }
 
 impl GroupSync {
-    pub(super) fn new(engine: Arc<dyn Engine>, poison: Arc<Poison>) -> Self {
+    pub(super) fn new(engine: Arc<Monitor>, poison: Arc<Poison>) -> Self {
         let shared = Shared {
             engine,
             poison,
             written: AtomicU64::new(0),
             progress: watch::Sender::default(),
-            is_running: Mutex::new(false),
+            wanted: Mutex::new(None),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -65,9 +66,10 @@ impl GroupSync {
             if !simulated.is_zero() {
                 tokio::time::sleep(simulated).await;
             }
+            shared.engine.simulate_hang(Io::Sync).await;
             match shared.engine.sync(Wait::Never) {
                 Err(EngineError::WouldBlock) => {
-                    Shared::start(shared);
+                    Shared::start(shared, target);
                     // Can't fail, because `shared` owns the sender.
                     let _ = progress.wait_for(is_decided).await;
                 }
@@ -87,12 +89,13 @@ impl GroupSync {
 }
 
 impl Shared {
-    /// Ensures that a sync starts after this call.
-    fn start(this: &Arc<Self>) {
-        let mut is_running = this.is_running.lock();
-        if !*is_running {
-            *is_running = true;
-            drop(is_running);
+    /// Ensures that the first `target` writes will be synced.
+    fn start(this: &Arc<Self>, target: u64) {
+        let mut wanted = this.wanted.lock();
+        let is_running = wanted.is_some();
+        *wanted = (*wanted).max(Some(target));
+        drop(wanted);
+        if !is_running {
             let mut job = SyncJob { shared: this.clone(), is_done: false };
             in_background(move || job.run());
         }
@@ -110,7 +113,7 @@ impl Shared {
     }
 }
 
-/// The background job that syncs until no unsynced write is left.
+/// The background job that syncs until no caller is waiting.
 struct SyncJob {
     shared: Arc<Shared>,
     is_done: bool,
@@ -125,9 +128,8 @@ impl SyncJob {
             let is_synced = synced.is_ok();
             shared.finish(upto, synced);
             // Check under the lock, so that a later writer sees that no job is running and starts one.
-            let mut is_running = shared.is_running.lock();
-            self.is_done = !is_synced || shared.written.load(Ordering::Acquire) == upto;
-            *is_running = !self.is_done;
+            let mut wanted = shared.wanted.lock();
+            self.is_done = wanted.take_if(|wanted| !is_synced || *wanted <= upto).is_some();
         }
     }
 }
@@ -138,7 +140,7 @@ impl Drop for SyncJob {
             return;
         }
         if std::thread::panicking() {
-            *self.shared.is_running.lock() = false;
+            *self.shared.wanted.lock() = None;
             self.shared.finish(0, Err(EngineError::write("the engine panicked")));
         } else {
             // The runtime shut down before the job started, and writers may be waiting for it.

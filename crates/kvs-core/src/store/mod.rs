@@ -18,6 +18,7 @@
 
 mod clock;
 mod copies;
+pub(crate) mod disk;
 mod engine_snapshot;
 mod group;
 mod heads;
@@ -43,11 +44,11 @@ use async_trait::async_trait;
 use kvs_macros::SendSync;
 
 use crate::data_dir::space::DiskReserve;
-use crate::data_dir::{self, sync_position};
+use crate::data_dir::sync_position::Loss;
 use crate::dba::{Compact, Ready};
 use crate::engine::memory::Memory;
 use crate::engine::{
-    Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Wait, WriteSet,
+    Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Io, Wait, WriteSet,
 };
 use crate::env::{Env, blocking};
 use crate::error::{DbaError, Outcome, Result};
@@ -56,6 +57,7 @@ use crate::limits::BATCH_BYTES_MAX;
 use crate::lock::Locks;
 use crate::options::CallOptions;
 use clock::SavedClock;
+use disk::Monitor;
 use group::GroupSync;
 use long_writes::{LONG_BYTES, LongWrites};
 use reclaim::ReclaimThread;
@@ -85,7 +87,7 @@ pub type Raw = StoredRows;
 pub struct Store {
     /// Declared first, so that the time is saved while the data directory is still locked.
     clock: Option<Arc<SavedClock>>,
-    engine: Arc<dyn Engine>,
+    engine: Arc<Monitor>,
     durability: Durability,
     /// Whether writes through this handle may use most of the disk reserve.
     is_admitted: bool,
@@ -121,7 +123,7 @@ impl Store {
     }
 
     fn with_thread(thread: Builder, engine: impl Engine, durability: Durability, env: Env) -> Self {
-        let engine: Arc<dyn Engine> = Arc::new(engine);
+        let engine = Arc::new(Monitor::new(Box::new(engine), env.clock.clone()));
         let poison = Arc::<Poison>::default();
         Self {
             clock: None,
@@ -235,7 +237,7 @@ impl Store {
 
     /// Returns whether the store was opened although synced writes are missing. See [`Folder::accept_loss`].
     pub fn has_lost_writes(&self) -> bool {
-        self.engine.folder().is_some_and(sync_position::is_lost)
+        self.disk().loss() >= Loss::Tail
     }
 
     /// Returns whether the store [has lost writes](Self::has_lost_writes) while later ones survived. Then batches may
@@ -245,14 +247,13 @@ impl Store {
     /// assert!(!kvs_core::Store::memory().has_gap());
     /// ```
     pub fn has_gap(&self) -> bool {
-        self.engine.folder().is_some_and(sync_position::has_gap)
+        self.disk().loss() == Loss::Gap
     }
 
     /// Clears the record of lost writes, once the caller has handled the loss.
     pub fn forget_loss(&self) -> Result<()> {
-        let Some(dir) = self.engine.folder() else { return Ok(()) };
-        sync_position::forget_loss(dir)
-            .map_err(|error| data_dir::problem(dir, "can't remove the LOST file", error))
+        let forgotten = self.engine.volume.iter().try_for_each(|volume| volume.forget_loss());
+        forgotten.map_err(|error| self.error("removing the LOST file", EngineError::read(error)))
     }
 
     /// Reads a stored value on the caller's thread, and returns what `read` makes of it. Returns `None` if that would
@@ -277,21 +278,32 @@ impl Store {
         options: &CallOptions,
         work: impl Fn(&dyn Engine, Wait) -> EngineResult<T> + Send + 'static,
     ) -> impl Future<Output = Result<T>> {
-        self.run_on(&self.readers, operation, options, work)
+        self.run_as(Io::Read, operation, options, work)
     }
 
-    /// Like [`run`](Self::run), within the limit of `threads`.
-    async fn run_on<T: Send + 'static>(
+    /// Like [`run`](Self::run), for any kind of call.
+    async fn run_as<T: Send + 'static>(
         &self,
-        threads: &Threads,
+        io: Io,
         operation: &'static str,
         options: &CallOptions,
         work: impl Fn(&dyn Engine, Wait) -> EngineResult<T> + Send + 'static,
     ) -> Result<T> {
         match work(&*self.engine, Wait::Never) {
             Err(EngineError::WouldBlock) => {
+                let threads = match io {
+                    Io::Read => &self.readers,
+                    Io::Write => &self.writers,
+                    // The more synced writes wait at once, the more of them share a sync.
+                    Io::Sync => &threads::UNLIMITED,
+                };
+                let job = self.blocking_job(operation, options, work);
                 // Boxed, so that the slow path doesn't enlarge every call's future.
-                Box::pin(threads.run(self.blocking_job(operation, options, work))).await
+                Box::pin(async move {
+                    self.engine.simulate_hang(io).await;
+                    threads.run(job).await
+                })
+                .await
             }
             result => result.map_err(|error| self.error(operation, error)),
         }
@@ -378,14 +390,16 @@ impl Store {
             }
             Ok(())
         };
-        // The more synced writes wait at once, the more of them share a sync.
-        let threads = if engine_syncs { &threads::UNLIMITED } else { &self.writers };
+        let io = if engine_syncs { Io::Sync } else { Io::Write };
         let written = match is_long {
             true => self.long_writes.run(self.blocking_job(operation, options, write)).await,
-            false => self.run_on(threads, operation, options, write).await,
+            false => self.run_as(io, operation, options, write).await,
         };
         written.inspect_err(|_| self.disk.force_check())?;
-        if syncs_separately { self.syncs.wait().await } else { Ok(()) }
+        if syncs_separately {
+            self.syncs.wait().await?;
+        }
+        if self.is_vital { Box::pin(self.disk().save_vital()).await } else { Ok(()) }
     }
 
     /// Bulk-loads `writes`, which are synced independently of earlier writes.

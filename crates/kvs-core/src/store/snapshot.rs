@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 
 use super::{Store, engine_error};
 use crate::dba::{BoxStream, Snapshot, StoredRow};
-use crate::engine::{EngineError, WriteSet};
+use crate::engine::{Engine, EngineError, WriteSet};
 use crate::error::Result;
 use crate::format::envelope::Envelope;
 use crate::format::stored_key::{self, RowKind};

@@ -5,7 +5,7 @@ use std::ops::{Bound, ControlFlow};
 use super::tombstones::PartitionScan;
 use super::{Durability, Store};
 use crate::dba::StoredRow;
-use crate::engine::WriteSet;
+use crate::engine::{Engine, WriteSet};
 use crate::error::Result;
 use crate::format::stored_key::RowKind;
 use crate::options::CallOptions;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::{Priority, Store};
-use crate::engine::{Engine, WriteSet};
+use crate::engine::{Engine, Io, WriteSet};
 use crate::env::uncancelled;
 use crate::error::Result;
 use crate::options::CallOptions;
@@ -61,7 +61,7 @@ impl SyncMarker {
         store.poison.check()?;
         store.check_space(writes.bytes(), Priority::Freeing).await?;
         let write = move |engine: &dyn Engine, wait| engine.write(&writes, true, wait);
-        store.run("write", &CallOptions::default(), write).await
+        store.run_as(Io::Sync, "write", &CallOptions::default(), write).await
     }
 
     /// Sets the marker, unless more than `begun` writes have started.

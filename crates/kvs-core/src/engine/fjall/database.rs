@@ -274,6 +274,26 @@ impl Database {
     }
 }
 
+/// Returns whether a file is corrupt, missing or on a bad sector.
+pub(super) fn is_damage(error: &fjall::Error) -> bool {
+    use io::ErrorKind::{InvalidData, InvalidInput, NotFound, UnexpectedEof};
+    match error {
+        fjall::Error::Io(error) | fjall::Error::Storage(fjall::LsmError::Io(error)) => {
+            matches!(error.kind(), InvalidData | InvalidInput | NotFound | UnexpectedEof)
+                || rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::IO)
+        }
+        fjall::Error::Poisoned | fjall::Error::Locked | fjall::Error::KeyspaceDeleted => false,
+        _ => true,
+    }
+}
+
+pub(super) fn read_error(error: fjall::Error) -> EngineError {
+    match is_damage(&error) {
+        true => EngineError::read(error).into_damage(),
+        false => EngineError::read(error),
+    }
+}
+
 /// Converts a write error. `Poisoned` means that nothing was written, because fjall checks for it first.
 pub(super) fn write_error(error: fjall::Error) -> EngineError {
     match error {

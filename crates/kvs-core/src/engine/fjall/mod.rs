@@ -44,13 +44,14 @@ use parking_lot::{Mutex, RwLock};
 
 use super::read_latency::ReadLatency;
 use super::reclaim::Reclaimer;
+use super::volume::{Directory, Volume};
 use super::{
     Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
     WriteSet,
 };
 use crate::data_dir::Folder;
 use crate::env::open_files_max;
-use crate::error::Result;
+use crate::error::{Damage, Result};
 use crate::format::stored_key::RowKind;
 use crate::scan::{Order, Range, half_open, is_empty};
 use database::Database;
@@ -149,6 +150,11 @@ impl Fjall {
     ///
     /// On a small file system the write buffer is scaled down, so that there is space to flush it.
     pub fn open(path: &Path, tuning: Tuning) -> Result<Self> {
+        let horizon = ExpiryHorizon::opening();
+        Self::open_with(path, tuning, horizon.clone()).inspect(|engine| horizon.opened(engine))
+    }
+
+    fn open_with(path: &Path, tuning: Tuning, horizon: ExpiryHorizon) -> Result<Self> {
         let dir = Folder::open(path, "fjall")?;
         let write_buffer_bytes_max = dir.write_buffer_bytes_max() as u64;
         let write_buffer_bytes = tuning.write_buffer_bytes.min(write_buffer_bytes_max);
@@ -156,14 +162,13 @@ impl Fjall {
         if !dir.is_new()
             && let Some(missing) = database::missing_file(dir.data())
         {
-            return Err(dir.problem("a fjall file is missing", missing));
+            return Err(dir.problem("a fjall file is missing", Damage::new(missing)));
         }
-        let horizon = ExpiryHorizon::opening();
         let (database, next) = open_database(&dir, &tuning, &horizon)?;
         dir.ready()?;
         let load = Load::default();
         load.measure(&database);
-        let engine = Self {
+        Ok(Self {
             database: RwLock::new(Some(database)),
             written: AtomicU64::new(next),
             is_full: AtomicBool::new(false),
@@ -176,9 +181,7 @@ impl Fjall {
             reclaimer: Reclaimer::new(write_buffer_bytes),
             horizon,
             dir,
-        };
-        engine.horizon.opened(&engine);
-        Ok(engine)
+        })
     }
 
     /// Runs `work` with the open database.
@@ -232,8 +235,13 @@ fn open_database(
     horizon: &ExpiryHorizon,
 ) -> Result<(Database, u64)> {
     let next = repair_journals(dir)?;
-    let database = Database::open(dir.data(), tuning, horizon)
-        .map_err(|error| dir.problem("fjall can't open its data", error))?;
+    let database = Database::open(dir.data(), tuning, horizon).map_err(|error| {
+        const WHAT: &str = "fjall can't open its data";
+        match database::is_damage(&error) {
+            true => dir.problem(WHAT, Damage::new(error)),
+            false => dir.problem(WHAT, error),
+        }
+    })?;
     if dir.accepts_loss() && database.has_writes_from(next) {
         dir.check_gap()?;
     }
@@ -319,7 +327,7 @@ impl Engine for Fjall {
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
         let get = |database: &Database| {
-            database.snapshot().get(database.keyspace(key)?, key).map_err(EngineError::read)
+            database.snapshot().get(database.keyspace(key)?, key).map_err(database::read_error)
         };
         let value = if !self.exceeds_cache() {
             self.with(wait, get)
@@ -447,6 +455,16 @@ impl Engine for Fjall {
         }
     }
 
+    fn volume(&self) -> Option<Box<dyn Volume>> {
+        let (tuning, horizon) = (self.tuning, self.horizon.clone());
+        let open = move |path: &Path| Self::open_with(path, tuning, horizon.clone());
+        Some(Directory::of(self, self.dir.path(), open))
+    }
+
+    fn flush(&self) -> EngineResult<()> {
+        self.try_reset_journal()
+    }
+
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         Some(&self.horizon)
     }
@@ -490,7 +508,7 @@ fn walk(mut rows: Iter, order: Order, visit: Visit<'_>) -> EngineResult<ControlF
         Order::Descending => rows.next_back(),
     };
     for row in std::iter::from_fn(next) {
-        let (key, value) = row.into_inner().map_err(EngineError::read)?;
+        let (key, value) = row.into_inner().map_err(database::read_error)?;
         if visit(&key, &value).is_break() {
             return Ok(ControlFlow::Break(()));
         }

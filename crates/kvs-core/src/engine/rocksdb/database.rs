@@ -26,7 +26,7 @@ use rocksdb::{
 use super::logs;
 use crate::data_dir::Folder;
 use crate::engine::{EngineError, EngineResult, ExpiryHorizon, Wait, expiry};
-use crate::error::{DbaError, Result};
+use crate::error::{Damage, DbaError, Result};
 use crate::format::stored_key::RowKind;
 
 /// An open database.
@@ -127,7 +127,7 @@ impl Database {
 
 /// Opens the database for writing, unless synced writes are missing.
 fn open(mut options: Options, horizon: &ExpiryHorizon, dir: &Folder) -> Result<DB> {
-    let problem = |error| dir.problem("RocksDB can't open its data", error);
+    let problem = |error| cannot_open(dir, error);
     let data = dir.data();
     // Every existing database has a log, but RocksDB doesn't notice if it is gone.
     if data.join("CURRENT").exists() && logs::list(data).is_empty() {
@@ -174,7 +174,7 @@ fn open_to_read(options: &mut Options, dir: &Folder) -> Result<DB> {
         skip_damage(options, dir)?;
         opened = open(options);
     }
-    let db = opened.map_err(|error| dir.problem("RocksDB can't open its data", error))?;
+    let db = opened.map_err(|error| cannot_open(dir, error))?;
     dir.check_synced(Some(db.latest_sequence_number()))?;
     Ok(db)
 }
@@ -221,6 +221,21 @@ fn for_logs(options: &mut Options) -> Result<Options, rocksdb::Error> {
     options.get_options_from_string(
         "memtable_insert_with_hint_prefix_extractor=fixed:6;memtable_max_range_deletions=4096",
     )
+}
+
+fn cannot_open(dir: &Folder, error: rocksdb::Error) -> DbaError {
+    const WHAT: &str = "RocksDB can't open its data";
+    let is_gone = !dir.is_new() && dir.data().join("CURRENT").try_exists().is_ok_and(|it| !it);
+    if is_gone || is_unreadable(&error) {
+        return dir.problem(WHAT, Damage::new(error));
+    }
+    dir.problem(WHAT, error)
+}
+
+/// Returns whether a file is corrupt, missing or on a bad sector.
+pub(super) fn is_unreadable(error: &rocksdb::Error) -> bool {
+    let has = |cause| error.as_ref().contains(cause);
+    error.kind() == ErrorKind::Corruption || has("Input/output error") || has("No such file")
 }
 
 /// Returns whether opening failed because a closed log is missing or shorter than its synced length, which RocksDB

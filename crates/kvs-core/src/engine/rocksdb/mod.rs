@@ -30,7 +30,8 @@ use rocksdb::{
 };
 
 use super::read_latency::ReadLatency;
-use super::reclaim::Reclaimer;
+use super::reclaim::{Lsm, Reclaimer};
+use super::volume::{Directory, Volume};
 use super::write_set::Mutation;
 use super::{
     Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
@@ -139,6 +140,7 @@ impl Tuning {
 /// The RocksDB engine.
 pub struct RocksDb {
     database: Database,
+    tuning: Tuning,
     tables: BulkLoader,
     /// The options that hold the statistics, if they are enabled.
     counts: Option<Options>,
@@ -166,6 +168,11 @@ impl RocksDb {
     ///
     /// The write buffer has at most 128 MiB. On a small file system it is scaled down, so that there is space to flush it.
     pub fn open(path: &Path, tuning: Tuning) -> Result<Self> {
+        let horizon = ExpiryHorizon::opening();
+        Self::open_with(path, tuning, horizon.clone()).inspect(|engine| horizon.opened(engine))
+    }
+
+    fn open_with(path: &Path, tuning: Tuning, horizon: ExpiryHorizon) -> Result<Self> {
         let dir = Folder::open(path, "rocksdb")?;
         let disk_allows = dir.write_buffer_bytes_max();
         let is_small = disk_allows < tuning.write_buffer_bytes.min(LARGE_BUFFER_BYTES as usize);
@@ -188,7 +195,7 @@ impl RocksDb {
         let counts = tuning.counts.then(|| options.clone());
         let tables = BulkLoader::new(dir.data(), bulk_options(&options))
             .map_err(|error| dir.problem("can't remove partial SST files", error))?;
-        let database = Database::open(options, ExpiryHorizon::opening(), &dir)?;
+        let database = Database::open(options, horizon, &dir)?;
         dir.ready()?;
 
         let mut write_nonblocking = WriteOptions::default();
@@ -199,6 +206,7 @@ impl RocksDb {
         let reclaim_unit = LARGE_BUFFER_BYTES.min(write_buffer_bytes as u64);
         let engine = Self {
             database,
+            tuning,
             tables,
             counts,
             size: Size { cache_bytes: tuning.block_cache_bytes as u64, ..Size::default() },
@@ -215,7 +223,6 @@ impl RocksDb {
             is_full: AtomicBool::new(false),
             dir,
         };
-        engine.database.horizon.opened(&engine);
         engine.adapt_filters();
         Ok(engine)
     }
@@ -311,7 +318,7 @@ impl Engine for RocksDb {
         let db = &*self.database.to_read()?;
         let get = |options: &ReadOptions| {
             let value = db.get_pinned_cf_opt(family(db, key)?, key, options);
-            value.map_err(|error| failed(error, EngineError::read))
+            value.map_err(read_failed)
         };
         let value = if self.size.exceeds_cache(db) {
             let may_read_files = wait == Wait::Allowed || self.latency.is_low();
@@ -441,6 +448,16 @@ impl Engine for RocksDb {
         )
     }
 
+    fn volume(&self) -> Option<Box<dyn Volume>> {
+        let (tuning, horizon) = (self.tuning, self.database.horizon.clone());
+        let open = move |path: &Path| Self::open_with(path, tuning, horizon.clone());
+        Some(Directory::of(self, self.dir.path(), open))
+    }
+
+    fn flush(&self) -> EngineResult<()> {
+        self.flush_all()
+    }
+
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         Some(&self.database.horizon)
     }
@@ -537,7 +554,7 @@ fn walk(
             Order::Descending => rows.prev(),
         }
     }
-    rows.status().map_err(|error| failed(error, EngineError::read))?;
+    rows.status().map_err(read_failed)?;
     Ok(ControlFlow::Continue(()))
 }
 
@@ -545,6 +562,14 @@ fn walk(
 fn failed(error: rocksdb::Error, other: fn(rocksdb::Error) -> EngineError) -> EngineError {
     match error.kind() {
         ErrorKind::Incomplete => EngineError::WouldBlock,
+        ErrorKind::Corruption => other(error).into_damage(),
         _ => other(error),
+    }
+}
+
+fn read_failed(error: rocksdb::Error) -> EngineError {
+    match database::is_unreadable(&error) {
+        true => EngineError::read(error).into_damage(),
+        false => failed(error, EngineError::read),
     }
 }

@@ -55,6 +55,23 @@ async fn waiters_share_the_next_sync() {
     assert_eq!(engine.counts().syncs, 3);
 }
 
+#[test]
+fn a_write_that_nobody_waits_for_starts_no_sync() {
+    let engine = Faulty::gated();
+    let store = engine.store(Durability::Os);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let synced = write_and_sync(&store.synced()).await;
+        eventually(async || engine.counts().syncs == 1).await;
+        write(&store).await;
+        engine.set(|counts| counts.syncs_allowed = u64::MAX);
+        synced.await.unwrap().unwrap();
+    });
+    // This waits for the sync job to exit.
+    drop(runtime);
+    assert_eq!(engine.counts().syncs, 1);
+}
+
 #[tokio::test]
 async fn other_durabilities_wait_for_nothing() {
     for durability in [Durability::Interval, Durability::Os] {

@@ -1,0 +1,285 @@
+//! A second copy of the rows that no other node can restore.
+//!
+//! The copy is kept in memory, and in a file outside the engine. A [vital](crate::Store::vital) write is acknowledged once both
+//! the engine and the file have it. The file is used only if the engine may have lost something, and only if all of it is valid.
+//!
+//! ```text
+//! file   = version 0x01, frame, frame, …
+//! frame  = length of the body (u32, big endian), XXH3-64 of the body (big endian), body
+//! body   = postcard list of: stored key, and the value or nothing for a deleted row
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::OnceLock;
+
+use parking_lot::Mutex;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::damage::{LOST_KEY, decode_lost, encode_lost};
+use super::spans::{Spans, bounds};
+use super::{Disk, Monitor};
+use crate::codec::Bytes;
+use crate::data_dir::repair;
+use crate::data_dir::sync_position::Loss;
+use crate::engine::{Engine, EngineError, EngineResult, Io, Visit, Wait, WriteSet};
+use crate::error::Result;
+use crate::scan::{Order, Range};
+use crate::store::Store;
+
+const OPERATION: &str = "copying the node's own state";
+const VERSION: u8 = 1;
+/// The file is written from scratch once it is twice as large as its rows, plus this much.
+const SLACK_BYTES: usize = 64 << 10;
+
+type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
+type Body = Vec<(Bytes, Option<Bytes>)>;
+
+/// The vital rows, as their file has them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VitalCopy(Rows);
+
+impl VitalCopy {
+    /// Reads the copy in a data directory whose store is closed. Returns `None` if it is missing or damaged.
+    pub fn read(dir: &Path) -> Option<Self> {
+        Self::decode(&repair::read_vital(dir)?)
+    }
+
+    /// Returns an in-memory store with these rows.
+    pub async fn to_store(&self) -> Result<Store> {
+        let (store, mut writes) = (Store::memory(), WriteSet::default());
+        self.0.iter().for_each(|(key, value)| writes.stored(key, Some(value)));
+        store.raw().write(writes).await?;
+        Ok(store)
+    }
+
+    fn decode(file: &[u8]) -> Option<Self> {
+        let (mut frames, mut rows) = (file.strip_prefix(&[VERSION])?, Rows::new());
+        loop {
+            let (length, rest) = frames.split_first_chunk()?;
+            let (checksum, rest) = rest.split_first_chunk()?;
+            let (body, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+            let body = (xxh3_64(body).to_be_bytes() == *checksum).then_some(body)?;
+            for (Bytes(key), value) in postcard::from_bytes::<Body>(body).ok()? {
+                set(&mut rows, key, value.map(|Bytes(value)| value));
+            }
+            if rest.is_empty() {
+                return Some(Self(rows));
+            }
+            frames = rest;
+        }
+    }
+}
+
+fn set(rows: &mut Rows, key: Vec<u8>, value: Option<Vec<u8>>) {
+    match value {
+        Some(value) => rows.insert(key, value),
+        None => rows.remove(&key),
+    };
+}
+
+/// Encodes the current values of `keys`.
+fn frame<'a>(rows: &Rows, keys: impl Iterator<Item = &'a Vec<u8>>) -> EngineResult<Vec<u8>> {
+    let body =
+        Body::from_iter(keys.map(|key| (Bytes(key.clone()), rows.get(key).cloned().map(Bytes))));
+    let body = postcard::to_stdvec(&body).map_err(EngineError::write)?;
+    let length = u32::try_from(body.len()).map_err(EngineError::write)?;
+    Ok([&length.to_be_bytes()[..], &xxh3_64(&body).to_be_bytes(), &body].concat())
+}
+
+fn read_rows(engine: &dyn Engine, spans: &Spans) -> EngineResult<Rows> {
+    let mut rows = Rows::new();
+    for range in spans.iter() {
+        engine.scan(&range, Order::Ascending, Wait::Allowed, &mut |key, value| {
+            rows.insert(key.to_vec(), value.to_vec());
+            ControlFlow::Continue(())
+        })?;
+    }
+    Ok(rows)
+}
+
+/// The copy of an open store.
+#[derive(Default)]
+pub(super) struct VitalRows {
+    /// The keys of the vital rows. It is unset in a store that keeps no copy.
+    spans: OnceLock<Spans>,
+    /// The rows, and the keys that have changed since they were saved.
+    rows: Mutex<(Rows, BTreeSet<Vec<u8>>)>,
+    /// The size of the file, if it is known to be valid. The lock serializes writes to it.
+    file_bytes: Mutex<Option<usize>>,
+}
+
+impl VitalRows {
+    pub(super) fn spans(&self) -> Spans {
+        self.spans.get().cloned().unwrap_or_default()
+    }
+
+    /// Applies a write that the engine has accepted. Its rows must be all vital, or none.
+    pub(super) fn note(&self, writes: &WriteSet) {
+        let Some(spans) = self.spans.get() else { return };
+        if writes.iter().next().is_some_and(|(key, _)| spans.contains(key)) {
+            let (rows, changed) = &mut *self.rows.lock();
+            for (key, value) in writes.iter() {
+                set(rows, key.to_vec(), value.map(<[u8]>::to_vec));
+                changed.insert(key.to_vec());
+            }
+        }
+    }
+
+    /// Finishes a scan of vital rows that has met damage after `visited` rows. Returns the `error` of any other scan.
+    pub(super) fn resume_scan(
+        &self,
+        error: EngineError,
+        (range, order): (&Range, Order),
+        visited: usize,
+        visit: Visit<'_>,
+    ) -> EngineResult<()> {
+        if !error.is_damage()
+            || !Spans::from_iter([range.clone()]).without(&self.spans()).is_empty()
+        {
+            return Err(error);
+        }
+        let ((start, end), (rows, _)) = (bounds(range), &*self.rows.lock());
+        let mut found = Vec::from_iter(rows.range(start..).take_while(|(key, _)| **key < end));
+        if order == Order::Descending {
+            found.reverse();
+        }
+        let _ = found.into_iter().skip(visited).try_for_each(|(key, value)| visit(key, value));
+        Ok(())
+    }
+
+    /// Returns the writes that make the vital rows of `engine` equal to this copy.
+    pub(super) fn overwrite(&self, engine: &dyn Engine) -> EngineResult<WriteSet> {
+        let (stored, mut writes) = (read_rows(engine, &self.spans())?, WriteSet::default());
+        let (rows, _) = &*self.rows.lock();
+        stored
+            .keys()
+            .filter(|key| !rows.contains_key(*key))
+            .for_each(|key| writes.stored(key, None));
+        rows.iter().for_each(|(key, value)| writes.stored(key, Some(value)));
+        Ok(writes)
+    }
+
+    /// Brings the file up to date.
+    pub(super) fn save(&self, monitor: &Monitor) -> EngineResult<()> {
+        let (Some(volume), Some(_)) = (&monitor.volume, self.spans.get()) else { return Ok(()) };
+        let _running = monitor.activity.begin(Io::Sync);
+        let mut file_bytes = self.file_bytes.lock();
+        let (appended, limit) = {
+            let (rows, changed) = &mut *self.rows.lock();
+            if changed.is_empty() && file_bytes.is_some() {
+                return Ok(());
+            }
+            let limit = 2 * rows.values().map(Vec::len).sum::<usize>() + SLACK_BYTES;
+            (frame(rows, std::mem::take(changed).iter()), limit)
+        };
+        if let (Some(before), Ok(appended)) = (file_bytes.take(), appended)
+            && before + appended.len() <= limit
+            && volume.write_vital(&appended, true).is_ok()
+        {
+            *file_bytes = Some(before + appended.len());
+            return Ok(());
+        }
+        let file = {
+            let (rows, _) = &*self.rows.lock();
+            [vec![VERSION], frame(rows, rows.keys())?].concat()
+        };
+        volume.write_vital(&file, false).map_err(EngineError::write)?;
+        *file_bytes = Some(file.len());
+        Ok(())
+    }
+
+    /// Writes the file again if it is damaged.
+    pub(super) fn verify(&self, monitor: &Monitor) -> EngineResult<()> {
+        let Some(volume) = &monitor.volume else { return Ok(()) };
+        let is_intact = |bytes: usize| {
+            let file = volume.read_vital().filter(|file| file.len() == bytes);
+            file.is_some_and(|file| VitalCopy::decode(&file).is_some())
+        };
+        if self.file_bytes.lock().take_if(|bytes| !is_intact(*bytes)).is_none() {
+            return Ok(());
+        }
+        tracing::error!("the VITAL file is missing or damaged; writing it again");
+        self.save(monitor)
+    }
+}
+
+impl Disk<'_> {
+    /// Returns what was found missing when the store was opened.
+    pub fn loss(self) -> Loss {
+        self.monitor.volume.as_ref().map_or(Loss::None, |volume| volume.loss())
+    }
+
+    /// Reads the second copy of the vital rows. Returns `None` if it is missing or damaged.
+    pub fn vital_copy(self) -> Option<VitalCopy> {
+        VitalCopy::decode(&self.monitor.volume.as_ref()?.read_vital()?)
+    }
+
+    /// Keeps a second copy of the rows in `spans` from now on, and loads the list of lost ranges, which is a row of the kind
+    /// `Meta`. Nothing else may use the store during the call.
+    ///
+    /// With a `trusted` copy, its rows replace the engine's, and the ranges that are `outdated` by that are marked as lost.
+    pub async fn keep_vital(
+        self,
+        spans: Spans,
+        trusted: Option<VitalCopy>,
+        outdated: Spans,
+    ) -> Result<()> {
+        let restores = trusted.is_some();
+        let (mut lost, read) = (outdated, spans.clone());
+        let stored = self.run(OPERATION, move |monitor| read_rows(monitor, &read)).await;
+        // An engine that has gone back in time has also undone the repairs since then.
+        for rows in stored.iter().chain(trusted.iter().map(|copy| &copy.0)) {
+            if let Some(row) = rows.get(LOST_KEY) {
+                lost.extend(decode_lost(row)?.iter());
+            }
+        }
+        let (vital, rows) = (&self.monitor.vital, trusted.map_or(stored, |copy| Ok(copy.0))?);
+        self.monitor.damages.update(|report| report.lost = lost.clone());
+        if self.monitor.volume.is_none() {
+            return Ok(());
+        }
+        *vital.rows.lock() = (rows, BTreeSet::new());
+        *vital.file_bytes.lock() = None;
+        vital.spans.get_or_init(|| spans);
+        if restores {
+            vital.note(&encode_lost(&lost)?);
+            let writes = self.run(OPERATION, |monitor| monitor.vital.overwrite(monitor)).await?;
+            self.store.vital().raw().write(writes).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the store [keeps a second copy](Self::keep_vital) of some rows.
+    pub fn keeps_vital(self) -> bool {
+        self.monitor.vital.spans.get().is_some()
+    }
+
+    /// Saves the changes to the vital rows in their file.
+    pub(in crate::store) async fn save_vital(self) -> Result<()> {
+        if !self.keeps_vital() {
+            return Ok(());
+        }
+        self.run(OPERATION, |monitor| monitor.vital.save(monitor)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_format_is_stable_and_any_flipped_bit_is_noticed() {
+        let rows = Rows::from([(vec![4, 1], vec![7])]);
+        let file = [vec![VERSION], frame(&rows, [vec![4, 1], vec![4, 2]].iter()).unwrap()].concat();
+        let body = [2, 2, 4, 1, 1, 1, 7, 2, 4, 2, 0];
+        assert_eq!(file, [&[1, 0, 0, 0, 11][..], &xxh3_64(&body).to_be_bytes(), &body].concat());
+        assert_eq!(VitalCopy::decode(&file), Some(VitalCopy(rows)));
+        for at in 0..file.len() {
+            let mut flipped = file.clone();
+            flipped[at] ^= 1;
+            assert_eq!((VitalCopy::decode(&flipped), VitalCopy::decode(&file[..at])), (None, None));
+        }
+    }
+}
