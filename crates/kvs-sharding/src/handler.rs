@@ -133,6 +133,11 @@ impl Failure {
             DbaError::Quorum { .. } | DbaError::Ring { outcome: Outcome::Unknown, .. } => {
                 Some(Self::Unknown { reason })
             }
+            // The node now leaves the entity to another replica.
+            _ if error.is_damage() && error.is_retryable() => Some(match error.outcome() {
+                Outcome::NotApplied => Self::NotApplied { reason },
+                Outcome::Unknown => Self::Unknown { reason },
+            }),
             _ => None,
         }
     }

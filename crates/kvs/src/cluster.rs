@@ -104,7 +104,7 @@ use kvs_sharding::{Config, Sharding};
 
 use crate::error::{Error, Result};
 use crate::kvs::Kvs;
-use crate::options::Options;
+use crate::options::{Backend, Options};
 
 pub use kvs_core::engine::EngineStats;
 pub use kvs_core::store::DiskRoom;
@@ -118,8 +118,9 @@ pub use kvs_rng::layout::{Change, Forecast, Layout, Level, Member, Prospect, Quo
 pub use kvs_rng::log::{Logs, Owner, OwnerCallError, Owners, RegionHandler};
 pub use kvs_rng::membership::{GossipKey, State};
 pub use kvs_rng::node::{
-    ClusterKeyError, Exposed, KeyFingerprint, KeyFingerprints, MemberStatus, Node, NodeConfig,
-    NodeError, READ_LEASE, Release, RingState, Status, StopBlocker, StoppedNode, Unready,
+    ClusterKeyError, DiskStatus, Exposed, KeyFingerprint, KeyFingerprints, MemberStatus, Node,
+    NodeConfig, NodeError, READ_LEASE, Release, RingState, SCRUB_INTERVAL, Status, StopBlocker,
+    StoppedNode, Unready,
 };
 pub use kvs_rng::replica::Condition;
 pub use kvs_rng::transport::PeerCounters;
@@ -172,7 +173,9 @@ impl Kvs {
             // Retained log entries take memory from the data.
             node.log_retention = node.log_retention.min(Pool::MemoryBackend.bytes() as u64 / 8);
         }
-        let store = kvs_core::env::blocking(move || open_store(&storage, &dir)).await?;
+        let is_replicated = kvs_rng::node::is_replicated(&dir).await;
+        let store =
+            kvs_core::env::blocking(move || open_store(&storage, &dir, is_replicated)).await?;
         let node = Node::start(&store, node).await?;
         let (owners, entities) = (node.owners(), node.entities());
         Ok(Self::on_node(node, owners, entities))
@@ -238,12 +241,27 @@ impl Kvs {
     }
 }
 
-/// Opens a node's store even if it has lost writes, because other replicas have them.
-fn open_store(storage: &Options, dir: &Path) -> Result<Store> {
-    match storage.open_store(dir) {
+/// Opens a node's store even if it has lost writes, because other replicas may have them. If it `is_replicated`, an engine that is
+/// too damaged to open is replaced with an empty one.
+fn open_store(storage: &Options, dir: &Path, is_replicated: bool) -> Result<Store> {
+    Folder::restore_marker(dir, &Backend::ALL.map(Backend::name))?;
+    let opened = match storage.open_store(dir) {
         Err(Error::Dba(DbaError::LostWrites { .. })) => {
             Folder::accept_loss(dir)?;
             storage.open_store(dir)
+        }
+        opened => opened,
+    };
+    match opened {
+        Err(Error::Dba(error)) if error.is_damage() && is_replicated => {
+            let cause = error.damage_cause();
+            tracing::error!(
+                cause,
+                "the store is too damaged to open, so this node fetches all its data from other replicas"
+            );
+            let backend = storage.backend_of(dir)?;
+            Folder::set_aside(dir, backend.name())?;
+            storage.clone().backend(backend).open_store(dir)
         }
         opened => opened,
     }

@@ -220,7 +220,7 @@ impl Options {
     }
 
     /// Returns the backend of the data in `dir`, or else the first one that was compiled in.
-    fn backend_of(&self, dir: &Path) -> Result<Backend> {
+    pub(crate) fn backend_of(&self, dir: &Path) -> Result<Backend> {
         let found = Folder::engine_in(dir)?;
         match found.and_then(|name| name.parse().ok()) {
             Some(backend) => Ok(backend),

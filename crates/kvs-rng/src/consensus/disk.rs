@@ -26,6 +26,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) struct Disk {
     /// Synced, and the last writes to be rejected on a full disk, because they are few and small.
     raw: StoredRows,
+    store: Store,
     patience: Duration,
     waiting: Arc<Waiting>,
 }
@@ -39,7 +40,12 @@ struct Waiting {
 
 impl Disk {
     pub(crate) fn new(store: &Store) -> Self {
-        Self { raw: store.vital().raw(), patience: PATIENCE, waiting: Arc::default() }
+        Self {
+            raw: store.vital().raw(),
+            store: store.clone(),
+            patience: PATIENCE,
+            waiting: Arc::default(),
+        }
     }
 
     /// Sets how long engine errors other than a full disk are retried.
@@ -52,7 +58,7 @@ impl Disk {
         &self.raw
     }
 
-    /// Applies the writes atomically and syncs them. Waits indefinitely for disk space.
+    /// Applies the writes atomically and syncs them. Waits indefinitely for disk space, and for the repair of a damaged store.
     ///
     /// # Errors
     /// The store failed for another reason, or the disk was [closed](Self::close).
@@ -68,7 +74,9 @@ impl Disk {
             let may_pass = match &error {
                 DbaError::DiskFull { .. } | DbaError::MemoryFull { .. } => true,
                 // Retrying is safe even if the write was applied, because it writes the same rows.
-                DbaError::Engine { .. } => began.elapsed() < self.patience,
+                DbaError::Engine { .. } => {
+                    began.elapsed() < self.patience || self.store.disk().is_damaged()
+                }
                 _ => false,
             };
             if !may_pass || self.waiting.is_over.get() {

@@ -209,7 +209,8 @@ fn key(index: u64) -> Vec<u8> {
     key
 }
 
-fn all() -> kvs_core::Range {
+/// Returns the stored keys of all entries.
+pub(crate) fn all() -> kvs_core::Range {
     (Bound::Included(key(0)), Bound::Included(key(u64::MAX)))
 }
 

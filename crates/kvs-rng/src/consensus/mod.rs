@@ -70,6 +70,7 @@ use self::wire::{Body, Proposed, Response};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Level, Shipping};
 
+pub(crate) use self::log::all as stored_entries;
 pub use config::ConsensusConfig;
 pub(crate) use disk::{Disk, PATIENCE};
 pub use error::{ConsensusError, FetchError, FoundError, ProposeError};

@@ -10,7 +10,7 @@ use super::message::{
     MESSAGE_BYTES, MessageError, PageRequest, ReadRequest, Response, RowsButRequest,
     RowsButResponse, ScanRequest, StoreRequest, StoreResponse, read_items,
 };
-use super::{Coordinator, PeerError, later};
+use super::{Coordinator, PeerError, STALLED, later};
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -278,6 +278,9 @@ impl Coordinator {
 
     /// Pins the layout for an access to the local replica. Fails unless the bucket's version is `since`.
     pub(super) async fn stay(&self, bucket: Bucket, since: u64) -> Result<Stay, Failure> {
+        if self.replica().is_stalled() {
+            return Err(Failure::NotSent(STALLED.to_owned()));
+        }
         let stay = self.replica().fence().stay().await;
         let mine = self.since(bucket);
         match Agreement::of(mine, since) {

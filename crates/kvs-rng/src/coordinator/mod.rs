@@ -106,6 +106,8 @@ pub const GATHER_TIMEOUT: Duration = Duration::from_secs(3);
 pub const HEDGE_DELAY: Duration = Duration::from_millis(20);
 /// How often a call is retried after a layout change.
 const LAYOUT_TRIES: usize = 3;
+/// Why a replica refuses requests.
+const STALLED: &str = "the node's disk has stalled";
 /// The timeout for fetching a newer layout.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -235,10 +237,12 @@ impl Coordinator {
         node == self.id() || self.inner.peers.is_up(node)
     }
 
-    /// Sorts `nodes` by preference: this node, then live ones, then the rest. The sort is stable.
+    /// Sorts `nodes` by preference: this node, then live ones, then the rest. The sort is stable. This node comes last
+    /// while its disk hangs.
     fn preferred(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let mut nodes = nodes.to_vec();
-        nodes.sort_by_key(|node| (*node != self.id(), !self.is_up(*node)));
+        let is_stalled = self.replica().is_stalled();
+        nodes.sort_by_key(|node| ((*node == self.id()) == is_stalled, !self.is_up(*node)));
         nodes
     }
 }

@@ -39,6 +39,8 @@ const BUCKETS_AT_ONCE: usize = 4;
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay after a round with failures. It doubles up to the maximum, and resets after progress.
 const BACKOFF: Backoff = Backoff::from_millis(200, 10_000);
+/// The delay while a bucket waits for its reset.
+const DAMAGED_PAUSE: Duration = Duration::from_secs(2);
 /// How often the progress is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -51,6 +53,9 @@ pub(super) enum RecoverError {
          possibly incomplete ones; {}", failed.join(", ")
     )]
     TooFew { needed: usize, others: usize, whole: usize, partial: usize, failed: Vec<String> },
+    /// The local digests may cover rows that are lost.
+    #[error("this node's copy of the bucket is damaged, and must be repaired first")]
+    Damaged,
     /// The pulled rows could not be stored.
     #[error(transparent)]
     Replica(#[from] ReplicaError),
@@ -90,7 +95,7 @@ impl Coordinator {
 
     /// Recovers all buckets, retrying indefinitely.
     async fn recover(&self) {
-        let node = self.id();
+        let (node, resets) = (self.id(), self.replica().resets());
         let mut left = self.buckets_to_recover();
         tracing::info!(
             %node,
@@ -125,7 +130,7 @@ impl Coordinator {
             }
             drop(repairs);
             let before = std::mem::replace(&mut left, self.buckets_to_recover()).len();
-            if !self.is_to_recover() {
+            if !self.is_to_recover() || self.replica().resets() != resets {
                 return;
             }
             let Some((bucket, error)) = failure else { continue };
@@ -135,9 +140,13 @@ impl Coordinator {
             tracing::warn!(
                 %node, left = left.len(), %bucket, %error, "some buckets can't be repaired yet"
             );
-            backoff.wait().await;
+            match error {
+                RecoverError::Damaged => sleep(DAMAGED_PAUSE).await,
+                _ => backoff.wait().await,
+            }
         }
-        match self.replica().recovered_all().await {
+        match self.replica().recovered_all_since(resets).await {
+            Ok(()) if self.is_to_recover() => {}
             Ok(()) => tracing::info!(%node, "this node is repaired"),
             Err(error) => {
                 tracing::warn!(%node, %error, "the end of recovery could not be recorded")
@@ -165,6 +174,11 @@ impl Coordinator {
         needed: usize,
         wanted: usize,
     ) -> Result<(), RecoverError> {
+        let resets = self.replica().resets();
+        let is_damaged = || self.replica().is_damaged(bucket) || self.replica().resets() != resets;
+        if is_damaged() && layout.replicas(bucket) != [self.id()] {
+            return Err(RecoverError::Damaged);
+        }
         let held = layout.replica_sets(bucket).0.nodes;
         let others: Vec<_> = held.iter().copied().filter(|node| *node != self.id()).collect();
         let (mut whole, mut partial, mut failed) = (0, 0, Vec::new());
@@ -178,6 +192,9 @@ impl Coordinator {
                 Err(ReadError::Replica(error)) => return Err(error.into()),
                 Err(error) => failed.push(format!("{node} ({error})")),
             }
+        }
+        if is_damaged() && !others.is_empty() {
+            return Err(RecoverError::Damaged);
         }
         if layout.is_copied(bucket, self.id(), needed, (whole, partial)) {
             return Ok(());

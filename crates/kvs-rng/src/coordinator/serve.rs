@@ -19,7 +19,7 @@ use super::message::{
     read_items,
 };
 use super::write::check;
-use super::{Coordinator, LAYOUT_TRIES, later};
+use super::{Coordinator, LAYOUT_TRIES, STALLED, later};
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -124,6 +124,9 @@ impl Coordinator {
     }
 
     async fn serve(&self, from: NodeId, method: u16, body: &[u8]) -> Served {
+        if self.replica().is_stalled() {
+            return Err(elsewhere(STALLED));
+        }
         if REPAIR_METHODS.contains(&method) && self.replica().condition() == Condition::OldFolder {
             return Err(ReplicaError::OldFolder { node: self.id() }.into());
         }

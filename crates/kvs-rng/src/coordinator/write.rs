@@ -89,7 +89,13 @@ impl Coordinator {
             // Prefer replicas that keep the bucket. If the coordinating replica loses it mid-write, the outcome is
             // unknown.
             let stays = layout.table().replicas(bucket);
-            nodes.sort_by_key(|node| (!self.is_up(*node), !stays.contains(node)));
+            nodes.sort_by_key(|node| {
+                (
+                    *node == self.id() && self.replica().is_stalled(),
+                    !self.is_up(*node),
+                    !stays.contains(node),
+                )
+            });
         }
         self.write_at(&layout, &nodes, partition, writes, until).await
     }

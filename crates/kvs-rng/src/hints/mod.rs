@@ -44,15 +44,17 @@ const PAGE_BYTES: usize = 1 << 20;
 #[derive(Clone)]
 pub struct Hints {
     raw: StoredRows,
-    state: Arc<Mutex<State>>,
+    /// The mark of the last hint. Its lock serializes writes.
+    mark: Arc<Mutex<u64>>,
+    /// These have their own lock, so that a status doesn't wait for the disk.
+    counts: Arc<parking_lot::Mutex<Counts>>,
     max: u64,
 }
 
 #[derive(Default)]
-struct State {
+struct Counts {
     /// The number of hints per node. Never 0.
-    counts: BTreeMap<NodeId, u64>,
-    mark: u64,
+    by_node: BTreeMap<NodeId, u64>,
     dropped: u64,
 }
 
@@ -70,18 +72,26 @@ pub struct Hint {
 impl Hints {
     /// Opens the hints in `store`, and scans them once to count them.
     pub async fn open(store: &Store) -> Result<Self> {
-        let raw = store.raw();
-        let mut state = State { mark: store.env().random.next_u64(), ..State::default() };
+        let mark = Arc::new(Mutex::new(store.env().random.next_u64()));
+        let hints = Self { raw: store.raw(), mark, counts: Arc::default(), max: HINTS_MAX };
+        hints.recount().await?;
+        Ok(hints)
+    }
+
+    /// Counts the stored hints, some of which a repair of the store may have dropped.
+    pub(crate) async fn recount(&self) -> Result<()> {
+        let (_writing, mut counts) = (self.mark.lock().await, BTreeMap::new());
         let mut range = format::everything();
         loop {
-            let rows = raw.scan(range.clone(), Order::Ascending, COUNTED, PAGE_BYTES).await?;
+            let rows = self.raw.scan(range.clone(), Order::Ascending, COUNTED, PAGE_BYTES).await?;
             let Some(last) = rows.last() else { break };
             range = format::behind(&last.key);
             for row in &rows {
-                *state.counts.entry(format::target(&row.key)?).or_default() += 1;
+                *counts.entry(format::target(&row.key)?).or_default() += 1;
             }
         }
-        Ok(Self { raw, state: Arc::new(Mutex::new(state)), max: HINTS_MAX })
+        self.counts.lock().by_node = counts;
+        Ok(())
     }
 
     /// Keeps at most `max` hints for a node instead of [`HINTS_MAX`].
@@ -92,37 +102,37 @@ impl Hints {
 
     /// Records that `node` has missed `keys` of `bucket`. Hints beyond the limit are dropped.
     pub async fn add(&self, node: NodeId, bucket: Bucket, keys: &[&Key]) -> Result<()> {
-        let mut state = self.state.lock().await;
-        let mut count = state.counts.get(&node).copied().unwrap_or(0);
+        let mut mark = self.mark.lock().await;
+        let mut count = self.counts.lock().by_node.get(&node).copied().unwrap_or(0);
         let mut writes = WriteSet::default();
         for key in keys {
             let stored = format::key(node, bucket, key);
             if self.raw.get(stored.clone()).await?.is_none() {
                 if count >= self.max {
-                    state.dropped += 1;
+                    self.counts.lock().dropped += 1;
                     continue;
                 }
                 count += 1;
             }
-            state.mark = state.mark.wrapping_add(1);
-            writes.stored(&stored, Some(&format::value(state.mark)));
+            *mark = mark.wrapping_add(1);
+            writes.stored(&stored, Some(&format::value(*mark)));
         }
         // Don't sync, because other writers are waiting for the lock.
         self.raw.write_unsynced(writes).await?;
         if count > 0 {
-            state.counts.insert(node, count);
+            self.counts.lock().by_node.insert(node, count);
         }
         Ok(())
     }
 
     /// Returns the number of hints per node.
     pub async fn counts(&self) -> BTreeMap<NodeId, u64> {
-        self.state.lock().await.counts.clone()
+        self.counts.lock().by_node.clone()
     }
 
     /// Returns the number of hints dropped at the limit since startup.
     pub async fn dropped(&self) -> u64 {
-        self.state.lock().await.dropped
+        self.counts.lock().dropped
     }
 
     /// Returns the first `rows` hints for `node`, in key order.
@@ -149,7 +159,7 @@ impl Hints {
     /// Removes replayed hints for `node`, except those whose keys were missed again after they were read. Returns the
     /// number removed.
     pub async fn remove(&self, node: NodeId, hints: &[Hint]) -> Result<u64> {
-        let mut state = self.state.lock().await;
+        let _writing = self.mark.lock().await;
         let mut writes = WriteSet::default();
         for hint in hints {
             let stored = format::key(node, hint.bucket, &hint.key);
@@ -160,10 +170,11 @@ impl Hints {
         }
         let removed = writes.len() as u64;
         self.raw.write_unsynced(writes).await?;
-        if let Some(count) = state.counts.get_mut(&node) {
+        let counts = &mut self.counts.lock().by_node;
+        if let Some(count) = counts.get_mut(&node) {
             *count = count.saturating_sub(removed);
             if *count == 0 {
-                state.counts.remove(&node);
+                counts.remove(&node);
             }
         }
         Ok(removed)
@@ -171,9 +182,9 @@ impl Hints {
 
     /// Removes all hints for `node`, which has left the ring. Returns the number removed.
     pub async fn forget(&self, node: NodeId) -> Result<u64> {
-        let mut state = self.state.lock().await;
+        let _writing = self.mark.lock().await;
         let removed = self.raw.delete_range(format::range(node)).await?;
-        state.counts.remove(&node);
+        self.counts.lock().by_node.remove(&node);
         Ok(removed)
     }
 }

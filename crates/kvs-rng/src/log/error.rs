@@ -35,6 +35,17 @@ pub(super) fn no_majority(voters: usize, what: &'static str, outcome: Outcome) -
     }
 }
 
+/// A take-over got too few promises. A replica that may have lost entries doesn't count, so it may need the nodes that are `down`
+/// although a majority is up.
+pub(super) fn no_take_over<'a>(voters: usize, down: impl Iterator<Item = &'a str>) -> DbaError {
+    let mut error = no_majority(voters, "take-over", Outcome::NotApplied);
+    if let DbaError::Quorum { failed, .. } = &mut error {
+        failed
+            .extend(down.map(|name| format!("waiting for {name} (it may have the latest writes)")));
+    }
+    error
+}
+
 /// The owner lost the bucket while the command was in flight.
 pub(super) fn lost(outcome: Outcome) -> DbaError {
     ring("the owner of the bucket changed".to_owned(), outcome)

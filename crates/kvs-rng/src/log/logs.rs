@@ -75,8 +75,7 @@ pub struct Start {
 impl Logs {
     /// Opens a node's logs in `store`.
     ///
-    /// This costs one read per thousand buckets that were ever used, and a synced write if the node may have lost
-    /// entries.
+    /// This costs one read per thousand buckets that were ever used, and one or two synced writes.
     pub async fn open(
         store: &Store,
         start: Start,
@@ -181,6 +180,9 @@ impl Logs {
     /// Handles a request from another node: [`REQUEST`], [`CALL`], [`OWNS`], [`HOLDS`], [`SETTLE`], [`FAILS`],
     /// [`READS_GROUPS`], [`USED`], [`SUBSCRIBE`], [`NOTIFY`] or [`SPACE`]. `body` is untrusted.
     pub async fn handle(&self, from: NodeId, method: u16, body: &[u8]) -> Result<Vec<u8>> {
+        if matches!(method, OWNS | HOLDS | USED | SETTLE | SHIP | SHIP_BULK) {
+            self.driver.participation.check_stall()?;
+        }
         match method {
             REQUEST => self.driver.handle(from, body).await,
             OWNS => self.driver.handle_owns(body),

@@ -86,7 +86,8 @@
 //! | `Log` `0x02`, bucket | version `0x01`, head: promise, floor, commit, generation of the rows, … |
 //! | `Entity`, bucket, generation (`u8`), stored key of the row | the row, in its envelope |
 //! | `Meta` `log/lease` | version `0x01`, the duration in ms of the leases that may be outstanding |
-//! | `Meta` `log/losses` | version `0x02`, how often the node may have lost acknowledged entries, and whether it replaced a node that lost its disk |
+//! | `Meta` `log/losses` | version `0x02`, how often the node may have lost acknowledged entries, and whether buckets without a head are in doubt |
+//! | `Meta` `log/epochs` | version `0x01`, upper bounds on the promises that may have been lost, and on all promises |
 //!
 //! A checkpoint writes the rows of many committed entries together with the head that records them
 //! (`bucket/checkpoint.rs`). Entity rows have their own row kind, so hints, repairs and record writes of the
@@ -100,10 +101,10 @@
 //! A node that loses power with unsynced writes may forget entries that it acknowledged. It is then *in doubt*, and
 //! says so in its promises. They count only if all replicas take part in the take-over, until the node hears from an
 //! owner that was chosen without it. The node counts such losses, and each bucket's head stores the count, so a bucket
-//! can tell that it is in doubt however late it is opened.
+//! can tell that it is in doubt however late it is opened. A head can be lost too, so buckets without one are in doubt as well.
 //!
-//! A node that replaces one with a lost disk has none of its predecessor's entries and promises. All its buckets are in
-//! doubt, including those without a head.
+//! A damaged disk can also lose promises (`disk/epochs.rs`) and rows (`recovery/damage.rs`). A node that replaces one with a
+//! lost disk has none of its predecessor's entries and promises, and all its buckets are in doubt.
 //!
 //! Doubt is resolved even for idle buckets: the node asks a replica to take the bucket over, or learns from the other
 //! replicas that the log was empty ([`Logs::catch_up`]).

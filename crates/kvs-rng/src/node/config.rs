@@ -95,6 +95,9 @@ pub struct NodeConfig {
     /// The budget in bytes for the log entries that this node keeps on disk for lagging replicas. It never uses more
     /// than half of the free disk space. Default 8 GiB.
     pub log_retention: u64,
+    /// The longest pause between two scrubs, which verify the checksums of all data on this node's disk. A small store is
+    /// scrubbed more often. Zero turns scheduled scrubs off. Default a day.
+    pub scrub_interval: Duration,
     /// When to garbage-collect deleted and expired records. The layout leader's setting applies.
     pub collections: CollectionPace,
     /// The size limits of each entity log, for tests and simulations. Its `lease` is ignored. Default
@@ -150,6 +153,7 @@ impl NodeConfig {
             read_lease: Duration::ZERO,
             transfer_rate: TRANSFER_RATE,
             log_retention: RETAINED_BYTES_MAX,
+            scrub_interval: super::SCRUB_INTERVAL,
             collections: CollectionPace::default(),
             // All logs together hold twice as much as one.
             log_limits: Limits { held_bytes: Pool::EntityLogs.bytes() / 2, ..Limits::DEFAULT },

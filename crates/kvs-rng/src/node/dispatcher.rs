@@ -6,6 +6,7 @@ use tokio::sync::{Mutex, Notify};
 
 use super::backup::Snapshots;
 use super::cluster_keys::KeysInUse;
+use super::disk::DiskSupervisor;
 use super::freeze::Freeze;
 use super::methods::faults;
 use super::peer_incarnations::PeerIncarnations;
@@ -33,6 +34,7 @@ pub(super) struct Dispatcher {
     pub(super) coordinator: OnceLock<Coordinator>,
     pub(super) logs: OnceLock<Logs>,
     pub(super) snapshots: OnceLock<Arc<Snapshots>>,
+    pub(super) disk: OnceLock<Arc<DiskSupervisor>>,
     /// The active write freeze, if any.
     pub(super) frozen: Mutex<Option<Freeze>>,
     /// Wakes the task that ends the freeze.

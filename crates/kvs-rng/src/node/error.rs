@@ -43,9 +43,9 @@ pub enum NodeError {
     /// The store has never belonged to a cluster member. Nothing changed; not retryable.
     #[error("the data directory doesn't belong to a cluster member")]
     NoNode,
-    /// The disk lost synced writes, including the node's identity. Not retryable.
+    /// The disk lost synced writes, and the second copy of the node's identity and votes. Not retryable.
     #[error(
-        "the data directory has lost synced writes, including the node's identity: replace this node \
+        "the data directory has lost synced writes, and its file VITAL can't restore the node's identity and votes: replace this node \
          with a new one on an empty directory"
     )]
     LostIdentity,

@@ -14,6 +14,7 @@ use kvs_core::{DbaError, Outcome, Ready, Store};
 use thiserror::Error;
 use tokio::time::{Instant, sleep};
 
+use super::disk::DiskSupervisor;
 use crate::bucket_store::BucketStores;
 use crate::consensus::Consensus;
 use crate::coordinator::Ring;
@@ -126,6 +127,21 @@ pub enum Unready {
     /// The ring's feature level is below [`Level::OLDEST_SERVED`](crate::layout::Level::OLDEST_SERVED).
     #[error("{UPGRADING}")]
     Upgrading,
+    /// A read, write or sync has not returned for several seconds.
+    #[error("this node's disk has stalled: {0}; check the disk; the node resumes when it responds")]
+    DiskStalled(String),
+    /// Some of the node's data can't be read. The message says what the repair is doing, or what to do.
+    #[error("this node's disk is damaged: {0}")]
+    DiskDamaged(String),
+    /// The node is [recovering](Self::Recovering), and needs members that are down.
+    #[error(
+        "the recovery is waiting for {}, which may have the only copy of some writes; start the nodes that are down",
+        members.join(" and ")
+    )]
+    AwaitsCopies {
+        /// The members' names.
+        members: Vec<String>,
+    },
 }
 
 fn remedy(error: &DbaError) -> &'static str {
@@ -143,6 +159,9 @@ impl From<Unready> for DbaError {
             Unready::Recovering { .. }
                 | Unready::CatchingUp { .. }
                 | Unready::Changing
+                | Unready::DiskStalled(_)
+                | Unready::DiskDamaged(_)
+                | Unready::AwaitsCopies { .. }
                 | Unready::Upgrading
                 | Unready::Ring(_)
                 | Unready::Entities { .. }
@@ -167,6 +186,7 @@ pub(super) struct Health {
     pub(super) transport: Transport,
     pub(super) membership: Arc<Membership>,
     pub(super) store: Store,
+    pub(super) disk: Arc<DiskSupervisor>,
     pub(super) consensus: Arc<Consensus>,
     pub(super) ring: Ring,
     pub(super) logs: Logs,
@@ -181,7 +201,11 @@ impl Health {
 
     /// Returns all problems, the most severe first.
     pub(super) async fn problems(&self) -> Vec<Unready> {
-        let store = self.check_store().await;
+        // The other checks may wait for the disk.
+        if let Some(stall) = self.disk.stall() {
+            return vec![Unready::DiskStalled(stall)];
+        }
+        let (store, members) = (self.check_store().await, self.disk.awaited());
         let ring = self.ring.ready().await.map_err(|error| match error {
             DbaError::Ring { reason, .. } => Unready::Ring(reason),
             error => Unready::Ring(error.to_string()),
@@ -191,7 +215,13 @@ impl Health {
             self.check_member()
                 .and_then(|()| self.check_directory())
                 .and_then(|()| self.check_level())
+                .and_then(|()| self.disk.damage().map(Unready::DiskDamaged).map_or(Ok(()), Err))
                 .and_then(|()| self.check_data()),
+            if members.is_empty() || !self.logs.take_part() || self.check_data().is_ok() {
+                Ok(())
+            } else {
+                Err(Unready::AwaitsCopies { members })
+            },
             store.map_err(Unready::Store),
             self.check_consensus(),
             self.check_split_cluster(),
@@ -214,6 +244,11 @@ impl Health {
         self.check_split_cluster()?;
         if let Some(reason) = self.consensus.status().stopped {
             return Err(Unready::Consensus(reason));
+        }
+        if let Some(stall) = self.disk.stall() {
+            // If this node hasn't stepped down, the others are no better.
+            let has_stepped_down = self.ring.coordinator().replica().is_stalled();
+            return if has_stepped_down { Err(Unready::DiskStalled(stall)) } else { Ok(()) };
         }
         match self.check_store().await {
             Ok(()) | Err(DbaError::DiskFull { .. } | DbaError::MemoryFull { .. }) => Ok(()),

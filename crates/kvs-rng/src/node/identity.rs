@@ -22,18 +22,24 @@ pub(super) struct Identity {
 }
 
 impl Identity {
+    /// Returns the stored identity, if there is one.
+    pub(super) async fn read(store: &Store) -> Result<Option<Self>, DbaError> {
+        let found = store.raw().get(key()).await?;
+        found.map(|bytes| Self::from_bytes(Envelope::decode(&bytes)?.payload)).transpose()
+    }
+
     /// Loads the identity and increments its incarnation, or creates one if the store is empty.
     pub(super) async fn next(
         store: &Store,
         env: &Env,
         cluster_name: &str,
     ) -> Result<Self, NodeError> {
-        let found = store.raw().get(key()).await?;
+        let found = Self::read(store).await?;
         if holds_embedded(store, found.is_some()).await? {
             return Err(NodeError::Embedded);
         }
         let mut identity = match found {
-            Some(bytes) => Self::from_bytes(Envelope::decode(&bytes)?.payload)?,
+            Some(identity) => identity,
             None if store.has_lost_writes() => return Err(NodeError::LostIdentity),
             None => Self {
                 node: NodeId::new(env),
@@ -64,13 +70,13 @@ impl Identity {
 async fn holds_embedded(store: &Store, is_node: bool) -> Result<bool, DbaError> {
     let kinds = [RowKind::Plain, RowKind::Entity, RowKind::Chunk];
     for kind in kinds.into_iter().filter(|kind| !is_node || *kind != RowKind::Entity) {
-        if store.raw().holds(kind).await? {
+        if !store.disk().is_damaged() && store.raw().holds(kind).await? {
             return Ok(true);
         }
     }
     Ok(false)
 }
 
-pub(super) fn key() -> Vec<u8> {
+fn key() -> Vec<u8> {
     [&[RowKind::Meta as u8], KEY].concat()
 }

@@ -54,6 +54,9 @@ pub(super) const TIME: u16 = 14;
 /// A request about a snapshot for a backup.
 pub(super) const SNAPSHOT: u16 = 16;
 
+/// A request about the node's disk.
+pub(super) const DISK: u16 = 17;
+
 /// The fault codes that the node's [`Service`](crate::transport::Service) returns.
 pub(super) mod faults {
     /// The node is starting or shutting down. The request may be retried.

@@ -38,6 +38,7 @@ mod bucket_cleanup;
 mod clock_monitor;
 mod cluster_keys;
 mod config;
+mod disk;
 mod dispatcher;
 mod error;
 mod event_loop;
@@ -96,6 +97,7 @@ use admission::check_quorum_possible;
 
 pub use cluster_keys::{ClusterKeyError, KeyFingerprint, KeyFingerprints};
 pub use config::{NodeConfig, READ_LEASE};
+pub use disk::{DiskStatus, SCRUB_INTERVAL, is_replicated};
 pub use error::NodeError;
 pub use gc::CollectionPace;
 pub use health::Unready;
@@ -131,6 +133,7 @@ pub struct Node {
     logs: Logs,
     bucket_stores: BucketStores,
     snapshots: Arc<backup::Snapshots>,
+    disk: Arc<disk::DiskSupervisor>,
     health: health::Health,
     clocks: clock_monitor::ClockMonitor,
     keys: Arc<cluster_keys::KeysInUse>,
@@ -153,7 +156,13 @@ impl Node {
     /// that rejects the node.
     #[boxed]
     pub async fn start(store: &Store, config: NodeConfig) -> Result<Self, NodeError> {
-        start::start(store, config).await
+        let mut is_rebuilt = false;
+        loop {
+            match start::start(store, config.clone()).await {
+                Err(_) if !is_rebuilt && disk::startup::rebuild(store).await? => is_rebuilt = true,
+                started => return started,
+            }
+        }
     }
 
     /// Returns this node's id.

@@ -1,12 +1,10 @@
 //! Offline access to a stopped node's store.
 
 use kvs_core::Store;
-use kvs_core::Value;
-use kvs_core::format::envelope::Envelope;
 use kvs_macros::boxed;
 
 use super::error::NodeError;
-use super::identity::{self, Identity};
+use super::identity::Identity;
 use crate::consensus;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Member};
@@ -26,8 +24,8 @@ impl StoppedNode {
     /// missing from its own layout.
     #[boxed]
     pub async fn open(store: &Store) -> Result<Self, NodeError> {
-        let bytes = store.raw().get(identity::key()).await?.ok_or(NodeError::NoNode)?;
-        let identity = Identity::from_bytes(Envelope::decode(&bytes)?.payload)?;
+        super::disk::startup::open(store).await?;
+        let identity = Identity::read(store).await?.ok_or(NodeError::NoNode)?;
         let layout = consensus::held_layout(store).await?.ok_or(NodeError::NoNode)?;
         let id = identity.node;
         layout.member(id).ok_or(NodeError::Removed { node: id })?;

@@ -19,7 +19,8 @@ use crate::transport::{CallError, Channel, Fault};
 
 /// Returns whether this node, as far as it knows, still has every write that it acknowledged.
 pub(super) fn is_whole(dispatcher: &Dispatcher) -> Result<bool, Fault> {
-    Ok(started(&dispatcher.bucket_stores)?.iter().all(|bucket_store| bucket_store.is_whole()))
+    let mut bucket_stores = started(&dispatcher.bucket_stores)?.iter();
+    Ok(!started(&dispatcher.disk)?.is_damaged() && bucket_stores.all(|it| it.is_whole()))
 }
 
 impl AdmissionControl {

@@ -5,19 +5,18 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use kvs_macros::boxed;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::Node;
+use super::disk::DiskSupervisor;
 use super::dispatcher::{Dispatcher, started};
 use super::link::PeerClient;
 use super::methods;
 use crate::bucket_store::BucketStores;
-use crate::coordinator::Coordinator;
 use crate::layout::{Layout, Member};
-use crate::log::Logs;
 use crate::transport::{Channel, Fault};
 
 /// How long a member has to answer. Status requests and metric scrapes wait for it.
@@ -64,6 +63,18 @@ pub enum StopBlocker {
     /// The ring was stored by an older release, and doesn't serve yet.
     #[error("the ring has not upgraded itself yet")]
     Level,
+    /// A member's disk has stalled.
+    #[error("the disk of {member} has stalled")]
+    DiskStalled {
+        /// The member's name.
+        member: String,
+    },
+    /// A member can't read some of its data, and has not repaired that yet.
+    #[error("the disk of {member} is damaged")]
+    DiskDamaged {
+        /// The member's name.
+        member: String,
+    },
 }
 
 /// A member's outstanding replication work. Version 1.
@@ -75,11 +86,17 @@ struct Backlog {
 }
 
 impl Backlog {
-    async fn of(bucket_stores: &BucketStores, logs: &Logs, coordinator: &Coordinator) -> Self {
+    async fn of(bucket_stores: &BucketStores, disk: &DiskSupervisor) -> Self {
+        // A stalled call may hold the lock of a log.
+        if disk.stall().is_some() {
+            return Self { is_healthy: false, logs: 0, hints: 0 };
+        }
+        let DiskSupervisor { logs, coordinator, .. } = disk;
         Self {
-            is_healthy: bucket_stores
-                .iter()
-                .all(|bucket_store| bucket_store.is_whole() && !bucket_store.is_failing()),
+            is_healthy: !disk.is_damaged()
+                && bucket_stores
+                    .iter()
+                    .all(|bucket_store| bucket_store.is_whole() && !bucket_store.is_failing()),
             logs: logs.buckets_out_of_sync() as u64,
             hints: coordinator.hints().counts().await.values().sum(),
         }
@@ -99,8 +116,8 @@ impl Backlog {
 
 /// Answers another node's request for this node's backlog.
 pub(super) async fn serve(dispatcher: &Dispatcher) -> Result<Vec<u8>, Fault> {
-    let (bucket_stores, logs) = (started(&dispatcher.bucket_stores)?, started(&dispatcher.logs)?);
-    methods::encode(&Backlog::of(bucket_stores, logs, started(&dispatcher.coordinator)?).await)
+    let (bucket_stores, disk) = (started(&dispatcher.bucket_stores)?, started(&dispatcher.disk)?);
+    methods::encode(&Backlog::of(bucket_stores, disk).await)
 }
 
 impl Node {
@@ -127,21 +144,27 @@ impl Node {
             (!layout.is_served()).then_some(StopBlocker::Level),
             layout.progress().map(|_| StopBlocker::Rebalancing),
         ];
-        let of_members = layout.members().values().map(|member| async move {
-            match self.backlog_of(member).await {
+        let backlogs = Vec::from_iter(layout.members().values().map(|it| self.backlog_of(it)));
+        let (backlogs, disks) = join(join_all(backlogs), self.disks()).await;
+        let of_members = layout.members().values().zip(backlogs).flat_map(|(member, backlog)| {
+            let disk = disks.get(&member.id);
+            match backlog {
+                _ if disk.is_some_and(|it| it.stall.is_some()) => {
+                    vec![StopBlocker::DiskStalled { member: member.name.clone() }]
+                }
+                _ if disk.is_some_and(|it| it.damage.is_some()) => {
+                    vec![StopBlocker::DiskDamaged { member: member.name.clone() }]
+                }
                 Some(backlog) => backlog.blockers(&member.name),
                 None => vec![StopBlocker::Unreachable { member: member.name.clone() }],
             }
         });
-        let of_members = join_all(of_members).await.into_iter().flatten();
         of_ring.into_iter().flatten().chain(of_members).collect()
     }
 
     async fn backlog_of(&self, member: &Member) -> Option<Backlog> {
         if member.id == self.id {
-            return Some(
-                Backlog::of(&self.bucket_stores, &self.logs, self.ring.coordinator()).await,
-            );
+            return Some(Backlog::of(&self.bucket_stores, &self.disk).await);
         }
         let client = PeerClient::new(&self.transport, &self.membership);
         let (address, how) = (client.address(member.id)?, (Channel::Control, methods::BACKLOG));

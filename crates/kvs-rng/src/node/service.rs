@@ -26,6 +26,7 @@ impl Service for Dispatcher {
             methods::BACKLOG => super::safe_stop::serve(self).await,
             methods::KEYS => methods::encode(&self.keys.get()),
             methods::SNAPSHOT => started(&self.snapshots)?.handle(&body).await,
+            methods::DISK => started(&self.disk)?.handle(&body).await,
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
             methods::LAST_WRITE => {
                 let (replica, incarnations) =

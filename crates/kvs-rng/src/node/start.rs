@@ -1,5 +1,6 @@
 //! Node startup.
 //!
+//! A node whose disk has lost writes first restores its own state (`disk/startup.rs`).
 //! A node whose ring was stored by an older release first checks that no member still runs it (`release_check.rs`).
 //!
 //! 1. **Identity.** The node reads its id, or generates one in an empty directory. It increments and syncs its
@@ -26,6 +27,7 @@ use super::address_change::{self, Announcement};
 use super::backup::{Registry, Snapshots};
 use super::clock_monitor::ClockMonitor;
 use super::config::{NodeConfig, READ_LEASE};
+use super::disk::{self, DiskSupervisor};
 use super::dispatcher::Dispatcher;
 use super::error::NodeError;
 use super::gc::GarbageCollector;
@@ -80,6 +82,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     if !config.read_lease.is_zero() && !READ_LEASE.contains(&config.read_lease) {
         return Err(NodeError::ReadLease { found: config.read_lease });
     }
+    disk::startup::open(store).await?;
     let stored_layout = consensus::held_layout(store).await?;
     if let Some(layout) = &stored_layout {
         release_check::check(&config, layout).await?;
@@ -96,17 +99,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let store = &store.with_clock(ring_clock.steady.clone());
     config.env.clock = ring_clock.steady.clone();
     let hybrid = Arc::new(HybridClock::new(&config.env, AHEAD_MAX));
-    let is_only_copy = |layout: &Layout| layout.quorum().n == 1 || layout.members().len() == 1;
-    if store.has_lost_writes() && stored_layout.as_ref().is_some_and(is_only_copy) {
-        return Err(NodeError::LostAlone);
-    }
-    if store.has_gap() {
-        tracing::error!(
-            "writes are missing from the middle of the log; all entities are fetched again from other replicas"
-        );
-        Logs::discard_entries(store).await?;
-        Replica::rebuild_digests(store).await?;
-    }
+    disk::startup::prepare(store, &identity, stored_layout.as_ref()).await?;
     let replica =
         Replica::open(store, id, hybrid.clone(), config.boot_id.clone(), store.is_durable())
             .await?;
@@ -228,6 +221,18 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         registry: Registry::new(config.saver_silence),
     });
     let _ = dispatcher.snapshots.set(snapshots.clone());
+    let disk = Arc::new(DiskSupervisor {
+        id,
+        store: store.clone(),
+        client: client.clone(),
+        layouts: layouts.clone(),
+        coordinator: coordinator.clone(),
+        logs: logs.clone(),
+        scrub_interval: config.scrub_interval,
+        state: Default::default(),
+        working: Default::default(),
+    });
+    let _ = dispatcher.disk.set(disk.clone());
     let rebalancer = Rebalancer {
         id,
         client: client.clone(),
@@ -260,6 +265,8 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         coordinator.receiving(),
         logs.spread_owners(),
         Background::run(events),
+        Background::run(disk.clone().watch_stalls()),
+        Background::run(disk.clone().maintain()),
         Background::run(freeze::watch(
             dispatcher,
             consensus.clone(),
@@ -330,6 +337,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
 
     let ring = Ring::new(coordinator, config.resolver);
     let health = Health {
+        disk: disk.clone(),
         transport: transport.clone(),
         membership: membership.clone(),
         store: store.clone(),
@@ -352,6 +360,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         logs,
         bucket_stores,
         snapshots,
+        disk,
         health,
         clocks,
         keys,

@@ -37,6 +37,7 @@ pub struct Replica {
 pub(super) struct Inner {
     pub(super) node: NodeId,
     pub(super) clock: Arc<HybridClock>,
+    pub(super) store: Store,
     pub(super) raw: StoredRows,
     pub(super) buckets: Buckets,
     pub(super) dots: Dots,
@@ -45,6 +46,8 @@ pub(super) struct Inner {
     pub(super) last_writes: LastWrites,
     /// Whether the last write failed.
     pub(super) failing: AtomicBool,
+    /// Whether the node has stepped down because its disk hangs.
+    pub(super) is_stalled: AtomicBool,
     pub(super) clock_warnings: ClockWarnings,
     pub(super) fence: Fence,
     pub(super) joining: Joining,
@@ -73,9 +76,8 @@ impl Replica {
         let vital = store.vital().raw();
         let mut writes = WriteSet::default();
         let dots = Dots::open(node, vital.clone(), &mut writes).await?;
-        let has_lost = store.has_lost_writes();
-        let start =
-            Start::open(node, vital.clone(), boot_id, durable, has_lost, &mut writes).await?;
+        let loss = store.disk().loss();
+        let start = Start::open(node, vital.clone(), boot_id, durable, loss, &mut writes).await?;
         vital.write(writes).await?;
         let joining = Joining::open(vital).await?;
         // The running marker now records the loss.
@@ -86,6 +88,7 @@ impl Replica {
         let inner = Inner {
             node,
             clock,
+            store: store.clone(),
             raw,
             buckets,
             dots,
@@ -93,6 +96,7 @@ impl Replica {
             freeze,
             last_writes,
             failing,
+            is_stalled: AtomicBool::default(),
             clock_warnings,
             fence: Fence::default(),
             joining,
@@ -198,7 +202,12 @@ impl Replica {
 
     /// Marks all buckets as repaired. This is synced, so the next start needs no recovery.
     pub async fn recovered_all(&self) -> Result<(), ReplicaError> {
-        Ok(self.inner.start.all_repaired().await?)
+        self.recovered_all_since(self.resets()).await
+    }
+
+    /// Like [`recovered_all`](Self::recovered_all), unless the number of [resets](Self::resets) has changed.
+    pub(crate) async fn recovered_all_since(&self, resets: u64) -> Result<(), ReplicaError> {
+        Ok(self.inner.start.all_repaired(resets).await?)
     }
 
     /// Closes the replica: rejects new writes, waits for running ones, and syncs a clean shutdown to disk unless

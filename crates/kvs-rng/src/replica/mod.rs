@@ -87,6 +87,7 @@
 mod buckets;
 mod bulk_load;
 mod clock_warnings;
+mod damage;
 mod digest_diff;
 mod dots;
 mod error;

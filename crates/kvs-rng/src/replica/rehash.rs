@@ -1,9 +1,8 @@
 //! Verifying a bucket's digests against its rows.
 
-use std::ops::Bound::{Excluded, Included};
-
 use kvs_core::engine::WriteSet;
 use kvs_core::env::uncancelled;
+use kvs_core::internal::disk::Spans;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Order, RowKind, Store};
 use tokio::task::yield_now;
@@ -52,18 +51,26 @@ impl Replica {
     /// cover rows that are lost, and anti-entropy would then never repair those.
     pub(crate) async fn rebuild_digests(store: &Store) -> Result<(), DbaError> {
         let (raw, mut rest) = (store.raw(), rows::everything());
-        let digests = RowKind::Digest as u8;
-        raw.delete_range((Included(vec![digests]), Excluded(vec![digests + 1]))).await?;
+        let (disk, lost) = (store.disk(), store.disk().damage().lost);
+        disk.erase(&Spans::of_kinds(&[RowKind::Digest])).await?;
         loop {
-            let first = raw.scan_once(rest.clone(), Order::Ascending, 1, PAGE_BYTES).await?;
+            let first = disk.remains(rest.clone(), 1).await?;
             let Some(bucket) = first.first().and_then(|row| rows::bucket_of(&row.key)) else {
                 return Ok(());
             };
-            let leaves = Self::hashed(&raw, bucket).await?;
-            raw.write_unsynced(changes(bucket, &Leaves::default(), &leaves)).await?;
+            // A bucket with lost rows gets its digests when it is reset.
+            if !lost.overlaps(&rows::bucket_range(bucket, None)) {
+                Self::write_digests(&raw, bucket).await?;
+            }
             let Some(next) = bucket.0.checked_add(1) else { return Ok(()) };
             rest.0 = rows::bucket_range(Bucket(next), None).0;
         }
+    }
+
+    /// Computes and stores the digests of a bucket that has none.
+    pub(super) async fn write_digests(raw: &StoredRows, bucket: Bucket) -> Result<(), DbaError> {
+        let leaves = Self::hashed(raw, bucket).await?;
+        raw.write_unsynced(changes(bucket, &Leaves::default(), &leaves)).await
     }
 
     /// Computes the leaves of a bucket from its rows.

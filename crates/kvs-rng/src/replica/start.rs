@@ -1,9 +1,10 @@
 //! Determines how the previous run ended, and whether the replica needs recovery.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use kvs_core::engine::WriteSet;
+use kvs_core::internal::disk::Loss;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, RowKind, Store};
 use parking_lot::Mutex;
@@ -135,23 +136,27 @@ pub(super) struct Start {
     found_loss: AtomicBool,
     /// The buckets that have been repaired.
     repaired: Mutex<BTreeSet<Bucket>>,
+    /// How often damaged buckets were reset in this run.
+    resets: AtomicU64,
     stale_directory: AtomicBool,
     closed: AtomicBool,
 }
 
 impl Start {
-    /// Reads the previous run's marker, and adds the new one to `writes`. `has_lost` says whether the store has lost
-    /// synced writes.
+    /// Reads the previous run's marker, and adds the new one to `writes`. `loss` is what the store found missing.
     pub(super) async fn open(
         node: NodeId,
         raw: StoredRows,
         boot_id: Option<String>,
         durable: bool,
-        has_lost: bool,
+        loss: Loss,
         writes: &mut WriteSet,
     ) -> Result<Self> {
         let found = raw.get(key()).await?.map(|bytes| RunningMarker::decode(&bytes)).transpose()?;
         let found = found.as_ref();
+        // If only the process has crashed, the synced position is exact, and a durable node has acknowledged nothing after it.
+        let is_exact = found.is_some_and(|it| it.durable && !it.has_rebooted(boot_id.as_deref()));
+        let has_lost = loss > Loss::Torn || loss == Loss::Torn && !is_exact;
         let recovering =
             has_lost || found.is_some_and(|found| found.may_have_lost(boot_id.as_deref()));
         let catching_up =
@@ -171,6 +176,7 @@ impl Start {
             recovered: AtomicBool::new(false),
             found_loss: AtomicBool::new(false),
             repaired: Mutex::default(),
+            resets: AtomicU64::new(0),
             stale_directory: AtomicBool::new(stale_directory),
             closed: AtomicBool::new(false),
         })
@@ -220,8 +226,34 @@ impl Start {
         self.repaired.lock().insert(bucket);
     }
 
-    pub(super) async fn all_repaired(&self) -> Result<()> {
+    pub(super) fn resets(&self) -> u64 {
+        self.resets.load(Ordering::Acquire)
+    }
+
+    /// Marks the `damaged` ones among `all` buckets as needing recovery.
+    pub(super) async fn reset(
+        &self,
+        damaged: &BTreeSet<Bucket>,
+        all: impl Iterator<Item = Bucket>,
+    ) -> Result<()> {
         let mut mark = self.mark.lock().await;
+        self.write(&mut mark, |mark| mark.recovering = true).await?;
+        let mut repaired = self.repaired.lock();
+        if self.condition() == Condition::Clean {
+            repaired.extend(all);
+        }
+        repaired.retain(|bucket| !damaged.contains(bucket));
+        self.recovering.store(true, Ordering::Release);
+        self.resets.fetch_add(1, Ordering::AcqRel);
+        Ok(())
+    }
+
+    /// Ends the recovery, unless there have been more than these `resets`.
+    pub(super) async fn all_repaired(&self, resets: u64) -> Result<()> {
+        let mut mark = self.mark.lock().await;
+        if self.resets() != resets {
+            return Ok(());
+        }
         // Keep the flag if the loss was detected after the entity logs opened, so that they see it at the next start.
         let is_found = self.has_found_loss();
         self.write(&mut mark, |mark| {

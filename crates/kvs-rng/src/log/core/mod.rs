@@ -32,6 +32,7 @@
 mod candidate;
 mod durable;
 mod event;
+mod invariants;
 mod lag;
 mod lease;
 mod limits;
@@ -65,6 +66,7 @@ use writes::{Deferred, Writes};
 pub(crate) use durable::release_capacity;
 pub use durable::{Changes, Durable, Install};
 pub use event::{Action, Event};
+pub(crate) use invariants::{Violation, ensure};
 pub use limits::Limits;
 pub use message::Message;
 pub use rules::Rules;
@@ -93,6 +95,8 @@ pub struct Core<P> {
     /// The last reported time, and the lease that this node has granted.
     now: Duration,
     granted: Granted,
+    /// The invariant that a change would have broken.
+    violation: Option<Violation>,
 }
 
 /// This node's role in the bucket.
@@ -125,6 +129,7 @@ impl<P: Payload> Core<P> {
             staging: None,
             now: Duration::ZERO,
             granted: Granted::default(),
+            violation: None,
         }
     }
 
@@ -291,7 +296,7 @@ impl<P: Payload> Core<P> {
 
     /// Applies `changes` in memory, and requests that they be persisted.
     fn persist(&mut self, mut changes: Changes<P>, actions: &mut Vec<Action<P>>) {
-        if changes.is_empty() {
+        if changes.is_empty() || !self.permits(&changes) {
             return;
         }
         let needs_recount = changes.cut_after.is_some()

@@ -95,6 +95,24 @@ pub(crate) fn losses_key() -> Vec<u8> {
     [&[RowKind::Meta as u8], b"log/losses".as_slice()].concat()
 }
 
+/// Returns the key of the bounds on the node's promises.
+pub(crate) fn epochs_key() -> Vec<u8> {
+    [&[RowKind::Meta as u8], b"log/epochs".as_slice()].concat()
+}
+
+/// Returns the key ranges of a bucket's entries and of its head. Those of consecutive buckets are adjacent.
+pub(crate) fn ranges(bucket: Bucket) -> [Range; 2] {
+    [ENTRY, HEAD].map(|what| {
+        let key = |bucket: u32| [&[KIND, what], bucket.to_be_bytes().as_slice()].concat();
+        (Bound::Included(key(bucket.0)), Bound::Excluded(key(bucket.0.saturating_add(1))))
+    })
+}
+
+/// Returns the key range of all heads.
+pub(crate) fn all_heads() -> Range {
+    heads_after(None)
+}
+
 /// Returns the key range of all entries of all buckets.
 pub(crate) fn all_entries() -> Range {
     (Bound::Included(vec![KIND, ENTRY]), Bound::Excluded(vec![KIND, HEAD]))

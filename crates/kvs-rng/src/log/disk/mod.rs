@@ -2,6 +2,7 @@
 
 mod backup;
 mod changes;
+mod epochs;
 #[cfg(test)]
 mod fixtures;
 pub(crate) mod format;
@@ -14,5 +15,6 @@ mod writer;
 pub(crate) mod writes;
 
 pub(crate) use changes::Changes;
+pub(crate) use epochs::EpochBounds;
 pub(crate) use queue::Work;
 pub(crate) use writer::{WriteDone, Writer, WrittenBucket};

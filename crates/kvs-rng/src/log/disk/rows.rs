@@ -10,7 +10,7 @@ use kvs_core::env::Clock;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::limits::PAGE_BYTES_MAX;
-use kvs_core::scan::is_empty;
+use kvs_core::scan::{half_open, is_empty};
 use kvs_core::store::{Heads, StoredRows};
 use kvs_core::{Key, Page, Range, Result, ResumeToken, RowKind, Scan, prefix_end};
 
@@ -85,6 +85,33 @@ pub(crate) fn bucket_range(bucket: Bucket, generation: u8, after: Option<&[u8]>)
 pub(crate) fn generations(bucket: Bucket, generations: RangeInclusive<u8>) -> Range {
     let (first, last) = generations.into_inner();
     (bucket_range(bucket, first, None).0, bucket_range(bucket, last, None).1)
+}
+
+/// Returns the key range of all rows of a bucket. Those of consecutive buckets are adjacent.
+pub(crate) fn all_generations(bucket: Bucket) -> Range {
+    let key = |bucket: u32| [&[RowKind::Entity as u8], bucket.to_be_bytes().as_slice()].concat();
+    (Bound::Included(key(bucket.0)), Bound::Excluded(key(bucket.0.saturating_add(1))))
+}
+
+/// Returns the entities in which a range begins and ends, if it does.
+pub(crate) fn names_at(range: &Range) -> [Option<Vec<u8>>; 2] {
+    let (start, end) = half_open(range);
+    [Some(start), end]
+        .map(|key| Some(stored_key::decode(inner(&key?)).ok()?.1.partition().to_vec()))
+}
+
+/// Extends a range to all rows of the entities that it overlaps.
+pub(crate) fn whole_entities(range: &Range) -> Range {
+    let header =
+        |key: &[u8]| Some(key.get(..PREFIX + stored_key::partition_length(inner(key))?)?.to_vec());
+    let (start, end) = half_open(range);
+    let end = end.map(|end| {
+        header(&end).filter(|it| *it != end).and_then(|it| prefix_end(&it)).unwrap_or(end)
+    });
+    (
+        Bound::Included(header(&start).unwrap_or(start)),
+        end.map_or(Bound::Unbounded, Bound::Excluded),
+    )
 }
 
 /// Reads the headers of a bucket's entities whose names start with `prefix` and sort after `after`.

@@ -13,6 +13,7 @@ use kvs_core::store::StoredRows;
 use kvs_core::{Result, Store};
 
 use super::changes::Changes;
+use super::epochs::EpochBounds;
 use super::format::{self, Head};
 use super::fuzzy_snapshot::FuzzySnapshots;
 use super::purge::Purger;
@@ -27,6 +28,7 @@ pub(crate) struct Writer {
     rows: StoredRows,
     /// Writes through this handle are synced.
     synced: StoredRows,
+    pub(crate) epochs: EpochBounds,
     pub(crate) snapshots: Snapshots,
     pub(crate) fuzzy: FuzzySnapshots,
     pub(crate) purger: Purger,
@@ -76,6 +78,7 @@ impl Writer {
         let store = store.admitted();
         let rows = store.raw();
         Self {
+            epochs: EpochBounds::new(&store),
             snapshots: Snapshots::new(rows.clone()),
             fuzzy: FuzzySnapshots::new(rows.clone()),
             purger: Purger::default(),
@@ -191,6 +194,7 @@ impl Writer {
         }
         for WrittenBucket { bucket, head, is_head_stored, .. } in buckets {
             if let Some(head) = head.filter(|_| *is_head_stored) {
+                self.epochs.reserve(head.promised.counter).await?;
                 buffer = format::encode_in(buffer, "head of a log", &head)?;
                 writes.stored(&format::head_key(bucket.id), Some(&buffer));
             }

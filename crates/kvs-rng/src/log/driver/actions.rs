@@ -22,6 +22,8 @@ impl Driver {
         page: &mut Vec<StoredRow>,
     ) {
         match action {
+            // An earlier action has broken an invariant.
+            _ if bucket.is_dead() => {}
             Action::Send { to, mut message } => {
                 let (now, mut urgency) = (Instant::now(), Urgency::Immediate);
                 if let Message::Append { floor, .. } = &mut message {
@@ -59,7 +61,7 @@ impl Driver {
                 // Committed entries have left `pending`, so the overlay won't cover them.
                 self.checkpoint(bucket, state);
                 if let Err(error) = state.fill_overlay() {
-                    tracing::error!(node = %self.id, bucket = %bucket.id, %error, "could not decode a log entry");
+                    return self.violated(bucket, state, &error);
                 }
                 bucket.set_role(Role::Serving { epoch, ready: state.head.commit });
                 self.ownership.misplaced.add(bucket.id);
@@ -158,7 +160,7 @@ impl Driver {
                 && let Some(writes) = &entry.payload
                 && let Err(error) = state.overlay.add(seq, writes)
             {
-                tracing::error!(node = %self.id, bucket = %bucket.id, %error, "could not decode a log entry");
+                return self.violated(bucket, state, &error);
             }
         }
         let trim = changes.trim.and_then(|floor| {

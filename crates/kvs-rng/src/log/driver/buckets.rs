@@ -33,6 +33,8 @@ pub(crate) struct Buckets {
     pub(crate) limits: Limits,
     pub(crate) rows: StoredRows,
     pub(crate) doubts: DoubtTracker,
+    /// Higher than the counter of any epoch whose promise was lost before this start.
+    pub(crate) lost_promises: u64,
     pub(crate) leases: Leases,
     pub(crate) usage: NodeUsage,
     /// Applied rows. A single replica serves `GET` from this cache, which saves more than half of the CPU time of a
@@ -90,7 +92,7 @@ impl Buckets {
     }
 
     /// Returns the cell for a bucket's log, creating it if necessary.
-    pub(super) fn slot(&self, id: Bucket) -> Opening {
+    pub(crate) fn slot(&self, id: Bucket) -> Opening {
         self.open
             .of(id)
             .map(|mut it| it.get_or_insert_default().opening.clone())
@@ -109,21 +111,28 @@ impl Buckets {
     /// Loads a bucket's log from disk. Also returns whether it may have lost entries in a way that its core doesn't
     /// know of yet.
     pub(super) async fn read(&self, id: Bucket, layout: &Layout) -> Result<(BucketLog, bool)> {
-        let head = self.rows.get(format::head_key(id)).await?;
-        let head: Option<Head> =
-            head.map(|bytes| format::decode("head of a log", &bytes)).transpose()?;
+        let head = format::head(&self.rows, id).await?;
         let (losses, is_in_doubt) = self.doubts.opens(id, head.as_ref());
         let mut head = head.unwrap_or_default();
         head.losses = losses;
-        let entries = self.entries(id, &head).await?;
+        if is_in_doubt {
+            head.promised.counter = head.promised.counter.max(self.lost_promises);
+        }
+        let log = head.durable(self.entries(id, &head).await?);
+        log.check()
+            .map_err(|it| DbaError::decode("log of a bucket", format!("it is false that {it}")))?;
         let oldest = format::entries(&self.rows, id, (0, head.floor.seq), 1).await?.pop();
         let retained_after = oldest.map_or(head.floor.seq, |entry| entry.prev.seq);
         // The remains of an unfinished snapshot, or of the rows that a snapshot replaced.
         let spare = rows::bucket_range(id, head.spare_generation(), None);
-        let has_garbage = !self.rows.scan(spare, Order::Ascending, 1, 1).await?.is_empty();
+        let has_garbage = match self.rows.scan(spare, Order::Ascending, 1, 1).await {
+            // A replica with damaged rows still votes.
+            Err(error) if error.is_damage() => true,
+            rows => !rows?.is_empty(),
+        };
 
         let voters = voters(layout, id);
-        let core = Core::new(self.node, self.incarnation, head.durable(entries), voters.clone())
+        let core = Core::new(self.node, self.incarnation, log, voters.clone())
             .with_limits(self.limits)
             .bound_until(self.leases.bound());
         let bucket = BucketLog::new(id, core, voters, head);
@@ -157,11 +166,6 @@ impl Buckets {
                 after = entry.position.seq;
                 entries.push(entry);
             }
-        }
-        if after < head.commit {
-            let problem =
-                format!("the log ends at entry {after}, but {} were committed", head.commit);
-            return Err(DbaError::decode("log of a bucket", problem));
         }
         Ok(entries)
     }

@@ -49,7 +49,7 @@ impl Lane {
 
 impl Driver {
     /// Runs `steps`, and then starts what they queued. They therefore share one disk write and one request per node.
-    pub(super) fn batch(self: &Arc<Self>, steps: impl FnOnce()) {
+    pub(crate) fn batch(self: &Arc<Self>, steps: impl FnOnce()) {
         self.dispatch.batches.fetch_add(1, Ordering::SeqCst);
         let _guard = BatchGuard(self);
         steps();

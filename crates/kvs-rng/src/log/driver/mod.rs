@@ -28,15 +28,15 @@ use tokio::sync::Notify;
 
 use super::bucket::{BucketLog, NodeUsage, Spare, State};
 use super::bucket_map::BucketMap;
-use super::core::{Action, Core, Event, Limits};
+use super::core::{Action, Core, Event, Limits, Violation, ensure};
 use super::counters::Counters;
-use super::disk::Writer;
 use super::disk::writes::Writes;
+use super::disk::{Writer, format};
 use super::network::{Outbox, PeerHealth};
 use super::notify::Notifier;
 use super::ownership::Ownership;
 use super::participation::{DiskSpace, Leases, Participation};
-use super::recovery::{DoubtTracker, Lag};
+use super::recovery::{DoubtTracker, Lag, Quarantine};
 use super::stamps::Stamps;
 use super::{Start, error};
 use crate::hash::Bucket;
@@ -66,6 +66,7 @@ pub(crate) struct Driver {
     /// A standby syncs each entry. It applies a segment only once, so a lost entry would leave a hole in its data.
     is_standby: AtomicBool,
     pub(crate) participation: Participation,
+    pub(crate) quarantine: Quarantine,
     pub(crate) space: DiskSpace,
     pub(crate) buckets: Buckets,
     pub(crate) writer: Writer,
@@ -102,7 +103,11 @@ impl Driver {
         env: Env,
     ) -> Result<Self> {
         let Start { node: id, incarnation, may_have_lost, is_sound, read_lease } = start;
-        let doubts = DoubtTracker::open(store, may_have_lost).await?;
+        let (heads, writer) = (format::heads(&store.raw()).await?, Writer::new(store, lanes));
+        // An earlier release kept no bound on its promises.
+        let promised = heads.iter().map(|(_, head)| head.promised.counter).max();
+        writer.epochs.reserve(promised.unwrap_or(0)).await?;
+        let doubts = DoubtTracker::open(store, &heads, may_have_lost).await?;
         let leases = Leases::open(store, read_lease, env.clock.clone()).await?;
         let buckets = Buckets {
             node: id,
@@ -110,6 +115,7 @@ impl Driver {
             limits: Limits { lease: read_lease, ..limits },
             rows: store.raw(),
             doubts,
+            lost_promises: writer.epochs.lost().await?,
             leases,
             usage: NodeUsage::new(&limits),
             cache: RowCache::new(Pool::EntityHeaders.bytes() as u64, CACHED_BYTES_MAX),
@@ -141,9 +147,10 @@ impl Driver {
             rows: store.raw(),
             syncs: store.is_durable(),
             participation: Participation::new(is_sound),
+            quarantine: Quarantine::new(store),
             space: DiskSpace::new(store),
             buckets,
-            writer: Writer::new(store, lanes),
+            writer,
             schedules: Schedules::default(),
             dispatch: Dispatch::new(lanes),
             retention: Retention::new(store),
@@ -194,9 +201,10 @@ impl Driver {
         id: Bucket,
     ) -> Result<Arc<BucketLog>> {
         loop {
-            if let Some(why) = self.participation.is_over() {
+            if let Some(why) = self.participation.disk_unusable() {
                 return Err(error::unavailable(why));
             }
+            self.quarantine.check(id)?;
             let Some(bucket) = self.buckets.get(id) else {
                 Box::pin(self.open_bucket(layout, id)).await?;
                 continue;
@@ -215,7 +223,13 @@ impl Driver {
     async fn open_bucket(self: &Arc<Self>, layout: &Layout, id: Bucket) -> Result<()> {
         let slot = self.buckets.slot(id);
         let opened = slot.get_or_try_init(|| async {
-            let (bucket, is_in_doubt) = self.buckets.read(id, layout).await?;
+            self.quarantine.check(id)?;
+            let read = self.buckets.read(id, layout).await;
+            if let Err(error @ DbaError::Decode { .. }) = &read {
+                self.found_invalid(id, error);
+                self.quarantine.check(id)?;
+            }
+            let (bucket, is_in_doubt) = read?;
             let bucket = Arc::new(bucket);
             self.update_hold(&bucket, &mut bucket.lock());
             if is_in_doubt {
@@ -266,6 +280,9 @@ impl Driver {
                 _ => None,
             };
             state.core.handle(event, &mut actions);
+            if let Err(violation) = state.core.check() {
+                return self.violated(bucket, state, &violation);
+            }
             bucket.stepped(state);
             if let Some(replicated) = state.core.replicated() {
                 state.retained.release(replicated);
@@ -280,6 +297,12 @@ impl Driver {
                     self.execute(bucket, state, action, &mut page);
                 }
             }
+        }
+        if bucket.is_dead() {
+            return;
+        }
+        if let Err(violation) = check_state(bucket, state) {
+            return self.violated(bucket, state, &violation);
         }
         self.advance_batch(bucket, state);
         self.arm_timer(bucket, state);
@@ -298,6 +321,9 @@ impl Driver {
         self.tell_time(state);
         let mut actions = Vec::new();
         method(&mut state.core, &mut actions);
+        if let Err(violation) = state.core.check() {
+            return self.violated(bucket, state, &violation);
+        }
         bucket.stepped(state);
         for action in actions {
             self.execute(bucket, state, action, &mut Vec::new());
@@ -363,4 +389,16 @@ impl Driver {
             self.step_locked(bucket, &mut state, Event::TakeOver, Vec::new());
         }
     }
+}
+
+/// Checks that what is being stored agrees with the core, once all its actions are executed.
+fn check_state(bucket: &BucketLog, state: &State) -> Result<(), Violation> {
+    let (log, head) = (state.core.log(), &state.head);
+    ensure(
+        head.promised == log.promised && head.doubt == log.doubt,
+        "promises and doubts are stored",
+    )?;
+    ensure(state.last == log.tail().seq, "every entry is stored")?;
+    ensure(head.floor.seq <= head.commit, "an entry is applied before it is deleted")?;
+    ensure(bucket.now().applied <= head.commit, "applied entries stay applied")
 }

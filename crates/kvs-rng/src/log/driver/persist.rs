@@ -102,7 +102,7 @@ impl Driver {
             if let Err(error) =
                 state.overlay.drop_to(head.commit, self.buckets.cache_updater(bucket))
             {
-                tracing::error!(node = %self.id, bucket = %bucket.id, %error, "could not decode a log entry");
+                return self.violated(bucket, state, &error);
             }
             state.mirror.take_if(|it| it.overlay.drop_to(head.commit, |_, _, _| {}).is_err());
             if head.generation != bucket.now().generation {

@@ -54,7 +54,7 @@ impl Driver {
         let layout = self.layouts.current().filter(|layout| layout.is_served())?;
         let id = layout.bucket_of(name);
         let is_replica = layout.replicas(id).contains(&self.id);
-        let bucket = self.buckets.get(id).filter(|_| is_replica)?;
+        let bucket = self.buckets.get(id).filter(|_| is_replica && !self.declines(id))?;
         if self.participation.freeze.is_on() || self.participation.unavailable_reason().is_some() {
             return None;
         }
@@ -82,10 +82,11 @@ impl Driver {
     /// Like [`likely_owner`](Self::likely_owner), for a key of `database`. Its preferred owner comes right after a
     /// known one.
     pub(super) fn likely_owner_for(&self, bucket: Bucket, database: Database) -> Option<NodeId> {
-        let opened = self.buckets.get(bucket);
+        let (opened, declines) = (self.buckets.get(bucket), self.declines(bucket));
+        let may_own = |node| self.may_own(node) && !(declines && node == self.id);
         if let Some(opened) = &opened
             && matches!(opened.now().role, Role::Serving { .. })
-            && self.may_own(self.id)
+            && may_own(self.id)
         {
             return Some(self.id);
         }
@@ -95,8 +96,12 @@ impl Driver {
         let known = cached.or_else(|| self.other_owner(opened.as_ref()?));
         let preferred = preferred_owners(&layout).take(database.number().into());
         let preferred = preferred.filter(|(of, ..)| *of == database).map(|(.., owner)| owner);
-        let mut likely = known.into_iter().chain(preferred).chain(replicas.iter().copied());
-        let first = likely.find(|node| self.may_own(*node))?;
+        // Damaged replicas pass a command on in a circle, so that it reaches an intact one.
+        let circle = replicas.iter().chain(replicas).copied();
+        let circle =
+            circle.skip_while(|node| declines && replicas.contains(&self.id) && *node != self.id);
+        let mut likely = known.into_iter().chain(preferred.filter(|_| !declines)).chain(circle);
+        let first = likely.find(|node| may_own(*node))?;
         if !leaves_slow_owner(database) || !self.is_slow_owner(first, opened.as_deref()) {
             return Some(first);
         }
@@ -105,7 +110,7 @@ impl Driver {
         let here = replicas.iter().filter(|node| **node == self.id);
         let mut others =
             here.chain(replicas).copied().filter(|node| is_current || *node != self.id);
-        others.find(|node| self.may_own(*node) && !self.is_slow_owner(*node, None)).or(Some(first))
+        others.find(|node| may_own(*node) && !self.is_slow_owner(*node, None)).or(Some(first))
     }
 
     /// Returns this node's epoch as the bucket's owner, taking the bucket over first if necessary.
@@ -122,8 +127,11 @@ impl Driver {
     ) -> Result<Epoch> {
         let mut has_tried = false;
         let no_majority = |bucket: &BucketLog| {
-            let voters = bucket.lock().voters.all().len();
-            error::no_majority(voters, "take-over", Outcome::NotApplied)
+            let voters = bucket.lock().voters.all();
+            let layout = self.layouts.current();
+            let down = voters.iter().filter(|node| !self.seems_up(**node));
+            let down = down.filter_map(|node| Some(layout.as_ref()?.member(*node)?.name.as_str()));
+            error::no_take_over(voters.len(), down)
         };
         let defer_to = |bucket: &BucketLog, owner| {
             self.ownership.cache.note(bucket.id, Some(owner));
@@ -131,6 +139,9 @@ impl Driver {
         };
         loop {
             self.participation.check()?;
+            if self.declines(bucket.id) {
+                return Err(error::unavailable("its copy of the bucket is damaged"));
+            }
             let (now, seen) = bucket.progress.seen();
             if let Some(epoch) = now.accepting() {
                 return Ok(epoch);
@@ -254,9 +265,9 @@ impl Driver {
     /// Handles another node's ownership probe.
     pub(crate) fn handle_owns(&self, body: &[u8]) -> Result<Vec<u8>> {
         let bucket = self.buckets.get(Bucket(format::decode(OWNER_QUESTION, body)?));
-        let owns = bucket
-            .is_some_and(|it| matches!(it.now().role, Role::Serving { .. } | Role::Trying))
-            && self.participation.unavailable_reason().is_none()
+        let owns = bucket.is_some_and(|it| {
+            matches!(it.now().role, Role::Serving { .. } | Role::Trying) && !self.declines(it.id)
+        }) && self.participation.unavailable_reason().is_none()
             && !self.participation.is_isolated();
         format::encode(OWNER_QUESTION, &owns)
     }

@@ -40,7 +40,11 @@ impl Driver {
             return Err(error::unavailable(UPGRADING));
         }
         let id = bucket.id;
-        let owned = match bucket.now().accepting().filter(|_| self.participation.check().is_ok()) {
+        let owned = match bucket
+            .now()
+            .accepting()
+            .filter(|_| self.participation.check().is_ok() && !self.declines(id))
+        {
             Some(epoch) => Ok(epoch),
             None => Box::pin(self.try_own(bucket, name, until)).await,
         };

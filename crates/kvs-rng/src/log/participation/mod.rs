@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use kvs_core::Result;
 
 use crate::bucket_store::WriteFreeze;
+use crate::log::core::Event;
 use crate::log::{Logs, error};
 use clock_gate::ClockGate;
 
@@ -25,6 +26,7 @@ pub(crate) use fences::Fences;
 pub(crate) use leases::Leases;
 
 const SHUTTING_DOWN: &str = "it is shutting down";
+const STALLED: &str = "its disk has stalled";
 const STALE_DIRECTORY: &str = "its data directory is a stale copy, or has silently lost writes; restart it, and if that \
     doesn't help, restart it on an empty directory";
 
@@ -33,6 +35,7 @@ pub(crate) struct Participation {
     is_sound: Box<dyn Fn() -> bool + Send + Sync>,
     is_closed: AtomicBool,
     is_isolated: AtomicBool,
+    is_stalled: AtomicBool,
     pub(crate) clock: ClockGate,
     pub(crate) failing: DiskFailure,
     /// Blocks all buckets while it is active.
@@ -48,6 +51,7 @@ impl Participation {
             is_sound,
             is_closed,
             is_isolated: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
             clock: ClockGate::default(),
             failing: DiskFailure::default(),
             freeze: WriteFreeze::default(),
@@ -69,13 +73,27 @@ impl Participation {
         self.is_isolated.load(Ordering::Relaxed)
     }
 
+    /// Fails while this node has [stepped down](Logs::set_stalled).
+    pub(crate) fn check_stall(&self) -> Result<()> {
+        if self.is_stalled.load(Ordering::Relaxed) {
+            Err(error::unavailable(STALLED))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns why this node doesn't read its logs at the moment, if it doesn't.
+    pub(crate) fn disk_unusable(&self) -> Option<&'static str> {
+        self.is_over().or_else(|| self.is_stalled.load(Ordering::Relaxed).then_some(STALLED))
+    }
+
     pub(crate) fn is_sound(&self) -> bool {
         (self.is_sound)()
     }
 
     /// Returns why this node is not participating at the moment, if it isn't.
     pub(crate) fn unavailable_reason(&self) -> Option<String> {
-        self.is_over().map(str::to_owned).or_else(|| self.failing.why())
+        self.disk_unusable().map(str::to_owned).or_else(|| self.failing.why())
     }
 
     /// Fails if this node is not participating at the moment.
@@ -100,6 +118,17 @@ impl Logs {
     /// commit. So it rejects the commands that they forward, and they take over its buckets. It still votes.
     pub(crate) fn set_isolated(&self, is_isolated: bool) {
         self.driver.participation.is_isolated.store(is_isolated, Ordering::Relaxed);
+    }
+
+    /// Gives up all buckets and stops participating because the disk hangs, or participates again.
+    pub(crate) fn set_stalled(&self, is_stalled: bool) {
+        let driver = &self.driver;
+        driver.participation.is_stalled.store(is_stalled, Ordering::Relaxed);
+        let buckets = driver.buckets.all();
+        if is_stalled {
+            driver.report_disk_failure(buckets.iter().map(|bucket| &**bucket));
+            driver.batch(|| buckets.iter().for_each(|bucket| driver.step(bucket, Event::StepDown)));
+        }
     }
 
     /// Returns whether a log write failed within the last second.

@@ -80,7 +80,8 @@ impl Driver {
     async fn catch_up(self: Arc<Self>) {
         let (mut pause, mut round, mut had_doubts) = (PAUSE_MIN, 0, false);
         loop {
-            let left = if self.participation.is_over().is_none() { self.stale() } else { None };
+            let left =
+                if self.participation.disk_unusable().is_none() { self.stale() } else { None };
             let Some(left) = left else {
                 sleep(CHECK_INTERVAL).await;
                 continue;
@@ -100,7 +101,8 @@ impl Driver {
                 tracing::debug!(node = %self.id, buckets = after, "no log has caught up in this round");
             }
             sleep(jitter(&self.env, pause)).await;
-            let longest = if self.lag.is_returning() { PAUSE_RETURNING } else { PAUSE_MAX };
+            let longest =
+                if self.lag.is_returning() || had_doubts { PAUSE_RETURNING } else { PAUSE_MAX };
             pause = (pause * 2).min(longest);
         }
     }
@@ -150,7 +152,12 @@ impl Driver {
         let mut requests: BTreeMap<NodeId, Vec<Bucket>> = BTreeMap::new();
         for id in buckets {
             let replicas = layout.replicas(*id);
-            let Some(replies) = replies.get(id) else { continue };
+            // A damaged bucket catches up after its reset.
+            let Some(replies) =
+                replies.get(id).filter(|_| replicas.len() == 1 || !self.quarantine.is_damaged(*id))
+            else {
+                continue;
+            };
             // A replica that may have lost entries counts only if all replicas reply.
             let is_in_doubt = self.buckets.doubts.is_in_doubt(*id);
             let is_complete = replies.answers.len() + 1 >= replicas.len();

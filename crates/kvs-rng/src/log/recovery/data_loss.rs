@@ -1,12 +1,13 @@
 //! Tracks the buckets that are *in doubt*: those in which this node may have lost acknowledged entries.
 //!
 //! The state survives restarts. The node stores a loss counter, and each bucket's head stores the counter's value when
-//! it was written. A bucket without a head has acknowledged nothing, and so lost nothing. The exception is a node that
-//! replaces one with a lost disk, because the other replicas count on its predecessor's entries.
+//! it was written. A head can be lost too, so a bucket without one is also in doubt after a loss, until the other replicas
+//! have shown that it was never used.
 
 use std::collections::BTreeMap;
 
 use kvs_core::engine::WriteSet;
+use kvs_core::internal::disk::Spans;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, Store};
 use parking_lot::Mutex;
@@ -25,8 +26,8 @@ const VERSION: u8 = 2;
 pub(crate) struct Losses {
     /// How often the node may have lost entries.
     pub(crate) count: u64,
-    /// Whether the node replaced one with a lost disk, so that buckets without a head are in doubt too.
-    pub(crate) replaced: bool,
+    /// Whether the buckets without a head are still in doubt.
+    pub(crate) includes_headless: bool,
 }
 
 impl Losses {
@@ -49,7 +50,9 @@ impl Losses {
 
     fn decode(bytes: &[u8]) -> Result<Self> {
         match bytes {
-            [1, ..] => Ok(Self { count: format::decode_as(1, WHAT, bytes)?, replaced: false }),
+            [1, ..] => {
+                Ok(Self { count: format::decode_as(1, WHAT, bytes)?, includes_headless: false })
+            }
             _ => format::decode_as(VERSION, WHAT, bytes),
         }
     }
@@ -72,20 +75,24 @@ struct Known {
 
 impl Known {
     fn is_in_doubt(&self, bucket: Bucket) -> bool {
-        self.buckets.get(&bucket).copied().unwrap_or(self.losses.replaced)
+        self.buckets.get(&bucket).copied().unwrap_or(self.losses.includes_headless)
     }
 }
 
 impl DoubtTracker {
-    /// Loads the state. If `may_have_lost`, first increments the stored loss counter.
-    pub(crate) async fn open(store: &Store, may_have_lost: bool) -> Result<Self> {
+    /// Loads the state of a store with these `heads`. If `may_have_lost`, first increments the stored loss counter.
+    pub(crate) async fn open(
+        store: &Store,
+        heads: &[(Bucket, Head)],
+        may_have_lost: bool,
+    ) -> Result<Self> {
         let (rows, synced) = (store.raw(), store.vital().raw());
         let mut losses = Losses::read(&rows).await?;
         if may_have_lost {
-            losses.count = losses.count.saturating_add(1);
+            losses = Losses { count: losses.count.saturating_add(1), includes_headless: true };
             losses.write(&synced).await?;
         }
-        Ok(Self::new(synced, losses, &format::heads(&rows).await?))
+        Ok(Self::new(synced, losses, heads))
     }
 
     /// Derives the state from the stored heads.
@@ -140,17 +147,17 @@ impl DoubtTracker {
     /// Returns whether no bucket is in doubt.
     pub(crate) fn are_none(&self) -> bool {
         let known = self.known.lock();
-        !known.losses.replaced && !known.buckets.values().any(|is_in_doubt| *is_in_doubt)
+        !known.losses.includes_headless && !known.buckets.values().any(|is_in_doubt| *is_in_doubt)
     }
 
     /// Puts all buckets in doubt. Returns `false` if that was already recorded.
     async fn begin_with_nothing(&self) -> Result<bool> {
         let _guard = self.writing.lock().await;
         let before = self.known.lock().losses;
-        if before.replaced {
+        if before.includes_headless {
             return Ok(false);
         }
-        let losses = Losses { count: before.count.saturating_add(1), replaced: true };
+        let losses = Losses { count: before.count.saturating_add(1), includes_headless: true };
         losses.write(&self.synced).await?;
         let mut known = self.known.lock();
         known.losses = losses;
@@ -162,8 +169,8 @@ impl DoubtTracker {
     pub(crate) async fn end(&self) -> Result<()> {
         let _guard = self.writing.lock().await;
         let before = self.known.lock().losses;
-        if before.replaced {
-            let losses = Losses { replaced: false, ..before };
+        if before.includes_headless {
+            let losses = Losses { includes_headless: false, ..before };
             losses.write(&self.synced).await?;
             self.known.lock().losses = losses;
         }
@@ -181,7 +188,7 @@ impl Logs {
         let rows = store.admitted().raw();
         let count = Losses::read(&rows).await?.count.saturating_add(1);
         // A bucket's head may have been lost too.
-        Losses { count, replaced: true }.write(&store.vital().raw()).await?;
+        Losses { count, includes_headless: true }.write(&store.vital().raw()).await?;
         let mut writes = WriteSet::default();
         for (bucket, head) in format::heads(&rows).await? {
             let head = Head { floor: Position::start(), commit: 0, losses: 0, ..head };
@@ -189,7 +196,7 @@ impl Logs {
                 .stored(&format::head_key(bucket), Some(&format::encode("head of a log", &head)?));
         }
         rows.write(writes).await?;
-        rows.delete_range(format::all_entries()).await.map(drop)
+        store.disk().erase(&Spans::from_iter([format::all_entries()])).await
     }
 
     /// Durably records that this node replaces one with a lost disk, and lacks its entries and promises. Every bucket
@@ -213,12 +220,12 @@ mod tests {
 
     #[test]
     fn the_format_is_stable_and_strict() {
-        let losses = Losses { count: 300, replaced: true };
+        let losses = Losses { count: 300, includes_headless: true };
         let bytes = [2, 0xAC, 2, 1];
         assert_eq!(losses.encode().unwrap(), bytes);
         assert_eq!(Losses::decode(&bytes).unwrap(), losses);
         // The frozen encoding of version 1.
-        let losses = Losses { count: 300, replaced: false };
+        let losses = Losses { count: 300, includes_headless: false };
         assert_eq!(Losses::decode(&[1, 0xAC, 2]).unwrap(), losses);
         for wrong in [&[][..], &[1], &[1, 0xAC, 2, 0], &[2, 0xAC, 2], &[2, 1, 2], &[2, 1, 0, 0]] {
             assert!(Losses::decode(wrong).is_err(), "{wrong:?}");
@@ -227,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bucket_without_a_head_is_in_doubt_only_after_a_disk_loss() {
+    fn a_bucket_without_a_head_is_in_doubt_until_the_recovery_ends() {
         let head = |losses, doubt: bool| Head {
             losses,
             doubt: doubt.then(crate::log::Epoch::none),
@@ -238,13 +245,16 @@ mod tests {
             (Bucket(1), head(1, false)),
             (Bucket(2), head(2, true)),
         ];
-        for replaced in [false, true] {
-            let doubts =
-                DoubtTracker::new(Store::memory().raw(), Losses { count: 2, replaced }, &heads);
+        for includes_headless in [false, true] {
+            let doubts = DoubtTracker::new(
+                Store::memory().raw(),
+                Losses { count: 2, includes_headless },
+                &heads,
+            );
             let in_doubt = [0, 1, 2, 3].map(|bucket| doubts.is_in_doubt(Bucket(bucket)));
-            assert_eq!(in_doubt, [false, true, true, replaced]);
+            assert_eq!(in_doubt, [false, true, true, includes_headless]);
             assert!(!doubts.are_none());
-            assert_eq!(doubts.opens(Bucket(3), None), (2, replaced));
+            assert_eq!(doubts.opens(Bucket(3), None), (2, includes_headless));
             assert_eq!(doubts.opens(Bucket(1), Some(&heads[1].1)), (2, true));
             assert_eq!(doubts.opens(Bucket(2), Some(&heads[2].1)), (2, false));
             assert!(!doubts.ends_without_head(Bucket(3)), "it is open");
@@ -253,7 +263,7 @@ mod tests {
             for bucket in 1..=3 {
                 doubts.note(Bucket(bucket), false);
             }
-            assert_eq!(doubts.are_none(), !replaced);
+            assert_eq!(doubts.are_none(), !includes_headless);
         }
     }
 }

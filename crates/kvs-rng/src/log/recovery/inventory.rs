@@ -73,15 +73,23 @@ impl Driver {
                 id.0 < layout.hashing().buckets() && layout.replicas(id).contains(&self.id)
             });
             let counts = is_ours && !(is_sure && self.buckets.doubts.is_in_doubt(id));
-            contents.push(if counts { self.contents_of(id).await? } else { LogContents::Unknown });
+            // A take-over may count on a promise that the caller has lost.
+            let is_trying = self.buckets.get(id).is_some_and(|it| it.now().role == Role::Trying);
+            contents.push(
+                match if counts { self.contents_of(id).await? } else { LogContents::Unknown } {
+                    LogContents::Empty if is_trying && !is_sure => LogContents::NonEmpty,
+                    contents => contents,
+                },
+            );
         }
         format::encode(WHAT, &contents)
     }
 
     pub(crate) async fn contents_of(&self, id: Bucket) -> Result<LogContents> {
-        let head = self.rows.get(format::head_key(id)).await?;
-        let head = head.map(|bytes| format::decode("head of a log", &bytes)).transpose()?;
-        self.contents_with(id, head).await
+        match format::head(&self.rows, id).await {
+            Err(error) if error.is_damage() => Ok(LogContents::NonEmpty),
+            head => self.contents_with(id, head?).await,
+        }
     }
 
     /// Returns the state of a bucket whose head was just read. It checks the disk before memory, so that it can't miss
@@ -91,6 +99,10 @@ impl Driver {
         id: Bucket,
         head: Option<Head>,
     ) -> Result<LogContents> {
+        // A damaged bucket may have held anything.
+        if self.quarantine.is_damaged(id) {
+            return Ok(LogContents::NonEmpty);
+        }
         let is_empty = match head {
             None => true,
             Some(head) if !head.is_empty() => false,

@@ -121,7 +121,7 @@ impl Driver {
         Ok(true)
     }
 
-    fn close_log(&self, id: Bucket) {
+    pub(super) fn close_log(&self, id: Bucket) {
         if let Some(bucket) = self.buckets.get(id) {
             self.discard(&bucket);
         }

@@ -69,6 +69,9 @@ impl Snapshots {
         if !self.logs.take_part() {
             return Err("its data directory is stale".into());
         }
+        if self.replica.is_stalled() {
+            return Err("its disk has stalled".into());
+        }
         let layout = self.layouts.current().filter(|layout| layout.version() == version);
         Ok(layout.ok_or("it uses another version of the layout")?)
     }
