@@ -30,6 +30,8 @@ pub enum Safeguard {
     CausalStamps,
     /// Log entries stay on disk until they are shipped.
     HeldEntries,
+    /// After a loss, a bucket without a head is in doubt too.
+    LostHeads,
 }
 
 impl Safeguard {

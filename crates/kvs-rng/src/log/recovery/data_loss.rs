@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use kvs_core::engine::WriteSet;
 use kvs_core::internal::disk::Spans;
+use kvs_core::internal::simulated::Safeguard;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, Store};
 use parking_lot::Mutex;
@@ -89,7 +90,8 @@ impl DoubtTracker {
         let (rows, synced) = (store.raw(), store.vital().raw());
         let mut losses = Losses::read(&rows).await?;
         if may_have_lost {
-            losses = Losses { count: losses.count.saturating_add(1), includes_headless: true };
+            losses.count = losses.count.saturating_add(1);
+            losses.includes_headless |= Safeguard::LostHeads.is_on();
             losses.write(&synced).await?;
         }
         Ok(Self::new(synced, losses, heads))
