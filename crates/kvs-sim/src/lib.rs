@@ -40,7 +40,9 @@
 //!
 //! With [log shipping](shipping), a replay to any time and a promoted standby hold the data of that time.
 //!
-//! Most runs end with a [drill](scenario::Drill) on the healed cluster: a cut link, a lost zone, full disks, busy
+//! A [bad disk](disk::DiskFault) flips bits, loses synced writes, fails reads or hangs. Its node must repair itself.
+//!
+//! Most runs end with a [drill](scenario::Drill) on the healed cluster: a cut link, a lost zone, full or bad disks, busy
 //! machines, or a replacing restore. The cluster must keep serving, and hold exactly the saved data after the restore.
 //!
 //! You can disable a protocol [rule](rules), to show that one of these checks fails without it.
@@ -57,6 +59,7 @@
 //! cargo xtask sim --workload NAME     run this workload with every seed
 //! cargo xtask sim --during-any        run all workloads during long operations
 //! cargo xtask sim --shipping          add a continuous backup and a standby
+//! cargo xtask sim --bad-disk          give one node a bad disk in every seed
 //! cargo xtask sim --without RULE      expect a violation
 //! ```
 

@@ -10,7 +10,7 @@ use clap::{Parser, ValueEnum};
 use kvs_core::env::{Clock, SystemClock};
 use kvs_sim::operations::Operation;
 use kvs_sim::rules::Rule;
-use kvs_sim::scenario::{NODES, Shipping};
+use kvs_sim::scenario::{Fault, NODES, Shipping};
 use kvs_sim::shipping::Progress;
 use kvs_sim::{Run, Scenario, run, workloads};
 
@@ -42,6 +42,9 @@ struct Cli {
     /// Add a continuous backup and a standby, and check replays. With --during-any, some seeds do that anyway.
     #[arg(long, conflicts_with = "without")]
     shipping: bool,
+    /// Give one node a disk that flips bits, loses synced writes, fails reads or hangs. By default, some seeds do.
+    #[arg(long, conflicts_with = "without", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    bad_disk: Option<bool>,
     /// Print every operation and the nodes' logs (filtered by `RUST_LOG`).
     #[arg(long)]
     verbose: bool,
@@ -50,6 +53,10 @@ struct Cli {
 impl Cli {
     fn ships(&self, seed: u64) -> bool {
         self.shipping || self.during_any && self.without.is_none() && Shipping::is_drawn(seed)
+    }
+
+    fn has_bad_disk(&self, seed: u64) -> bool {
+        self.bad_disk.unwrap_or(self.without.is_none() && Scenario::draws_bad_disk(seed))
     }
 
     fn operations(&self, seed: u64) -> Vec<Operation> {
@@ -92,6 +99,9 @@ fn main() -> ExitCode {
         }
         if cli.ships(seed) {
             scenario = scenario.with_shipping();
+        }
+        if cli.has_bad_disk(seed) {
+            scenario = scenario.with_bad_disk();
         }
         let done = run(scenario);
         let took = clock.monotonic().saturating_sub(start);
@@ -144,6 +154,11 @@ fn print_summary(run: &Run, wall_ms: u128) {
     let drill = drill.map_or("no drill".to_owned(), |drill| format!("drill {drill:?}"));
     let snapshots = run.world.backups.snapshots().len();
     println!("  {zones} zones, {snapshots} snapshots, {drill}");
+    for (ms, fault) in faults {
+        if let Fault::Disk(node, fault) = fault {
+            println!("  disk {node} at {ms} ms: {fault:?}");
+        }
+    }
     if let Some(shipping) = run.scenario.shipping {
         let Progress { bases, replays, gaps, promotion, .. } = &*run.world.shipping.progress();
         println!(
@@ -192,8 +207,9 @@ fn print_violations(run: &Run, cli: &Cli) {
         .flat_map(|it| [" --during ".to_owned(), it.get_name().to_owned()])
         .collect();
     let shipping = if cli.ships(seed) { " --shipping" } else { "" };
+    let bad_disk = cli.bad_disk.map_or(String::new(), |it| format!(" --bad-disk={it}"));
     println!(
-        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping} --verbose"
+        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{bad_disk} --verbose"
     );
 }
 

@@ -18,7 +18,7 @@ use crate::workloads::Context;
 /// How often a node checks whether a probe is due.
 const PERIOD: Duration = Duration::from_millis(50);
 /// How many keys a probe uses: enough for every node to own some.
-const KEYS: usize = 24;
+pub(crate) const KEYS: usize = 24;
 /// The number of attempts for each operation of a probe.
 const ATTEMPTS: usize = 5;
 

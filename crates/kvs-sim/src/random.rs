@@ -36,6 +36,13 @@ impl Draw {
         self.below(100) < percent
     }
 
+    /// Returns one of the `choices`.
+    #[expect(clippy::indexing_slicing, reason = "the index is below the length, which is not 0")]
+    pub(crate) fn pick<T: Copy, const N: usize>(&self, choices: [T; N]) -> T {
+        const { assert!(N > 0) };
+        choices[self.index(N)]
+    }
+
     /// Returns an index into a list of length `len`.
     pub fn index(&self, len: usize) -> usize {
         usize::try_from(self.below(len as u64)).unwrap_or(0)

@@ -13,7 +13,10 @@ fn report(run: &Run) -> String {
     let violations: Vec<_> = run.violations.iter().map(ToString::to_string).collect();
     let Scenario { seed, nodes, late, .. } = run.scenario;
     let (nodes, what) = (nodes - late, violations.join("\n"));
-    format!("{what}\n  to replay: cargo xtask sim --seed {seed} --nodes {nodes} --verbose")
+    let bad_disk = run.scenario.has_bad_disk();
+    format!(
+        "{what}\n  to replay: cargo xtask sim --seed {seed} --nodes {nodes} --bad-disk={bad_disk} --verbose"
+    )
 }
 
 /// Returns a seed's scenario without its workloads, which keeps the tests of particular faults quick.

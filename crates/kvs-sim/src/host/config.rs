@@ -34,6 +34,9 @@ const SHORT_LOGS: Limits = Limits {
 /// The time without a heartbeat from a backup after which the ring accepts writes again.
 const SAVER_SILENCE: Duration = Duration::from_secs(8);
 
+/// The pause between two scrubs if a disk goes bad. Clients find some damage first, and the scrub finds the rest.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(8);
+
 /// Returns the configuration for the given start of node `index`.
 pub(super) fn config(
     world: &World,
@@ -71,6 +74,9 @@ pub(super) fn config(
     config.env = env;
     config.read_lease = world.scenario.read_lease;
     config.collections = CollectionPace { every: world.scenario.collects_every, rows: 1 };
+    if world.scenario.has_bad_disk() {
+        config.scrub_interval = SCRUB_INTERVAL;
+    }
     if world.scenario.short_logs {
         config.log_limits = SHORT_LOGS;
     }

@@ -30,7 +30,8 @@ const LEAVING: Duration = Duration::from_millis(500);
 /// The delay before a failed start is retried.
 const RESTART: Duration = Duration::from_secs(1);
 
-/// Runs node `index` until its process exits. A start that fails on a full disk is retried, as a service manager would.
+/// Runs node `index` until its process exits. A start that fails on a full disk or a temporary read error is retried, as a
+/// service manager would.
 pub(crate) async fn run(world: World, index: usize) -> turmoil::Result {
     let Some(machine) = world.machines.get(index).cloned() else { return Ok(()) };
     while !machine.is_there.load(Ordering::SeqCst) {
@@ -66,7 +67,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     let draw = Draw::new(world.scenario.seed, &format!("node {index} start {start}"));
     let env = Env { clock: Arc::new(machine.clock.clone()), random: Arc::new(draw.clone()) };
     let durability = if world.scenario.durable { Durability::Always } else { Durability::Interval };
-    let store = Store::new(machine.disk.clone(), durability, env.clone());
+    let store = Store::new(machine.disk.reopen(), durability, env.clone());
     let config = config::config(world, index, start, machine, env.clone())?;
     let node = match Node::start(&store, config).await {
         // The node has finished leaving while it was down.
@@ -146,8 +147,11 @@ impl Process<'_> {
         let Self { world, node, .. } = self;
         let (Some(layout), Some(status)) = (node.layout(), node.status().await) else { return };
         let may_be_unready = matches!(world.phase(), Phase::Forming | Phase::Working);
+        let is_damaged = !may_be_unready && self.machine.disk.is_damaged();
         let unready = if may_be_unready { None } else { node.ready().await.err() };
         let unready = unready.map(|unready| unready.to_string());
+        let unready =
+            unready.or_else(|| is_damaged.then(|| "no scrub has found the damage".to_owned()));
         let (owners, home) = (node.owners(), world.scenario.home());
         let owns =
             ENTITIES.map(|(name, _)| owners.owner(&home.qualify(name.as_bytes())) == Owner::Here);

@@ -77,6 +77,12 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         | Rule::LogReserve => {
             Scenario { workloads: Vec::new(), without: Some(rule), ..Scenario::new(seed, None) }
         }
+        Rule::LostHeads => Scenario {
+            workloads: Vec::new(),
+            drill: None,
+            without: Some(rule),
+            ..Scenario::new(seed, Some(3)).with_bad_disk()
+        },
         Rule::StretchedTimeouts | Rule::YieldingCommands => Scenario {
             clients: 0,
             lasts_ms: 0,

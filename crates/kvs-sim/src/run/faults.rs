@@ -10,7 +10,7 @@ use kvs_core::engine::ExpiryHorizon;
 
 use super::Driver;
 use crate::admin_requests::Order;
-use crate::disk::Room;
+use crate::disk::{DiskFault, Room};
 use crate::net::address_of;
 use crate::rules::Rule;
 use crate::scenario::{Fault, LATENCY_MS};
@@ -37,6 +37,7 @@ impl Driver<'_> {
             Fault::Copy(node) => self.on(node, |it| it.disk.copy()),
             Fault::PutBack(node) => self.on(node, |it| it.disk.put_back()),
             Fault::Fill(node, room) => self.on(node, |it| it.disk.set_room(room)),
+            Fault::Disk(node, fault) => self.inject(node, fault),
             Fault::Join(node) => self.on(node, |it| it.is_there.store(true, SeqCst)),
             Fault::Leave(node) => self.on(node, |it| it.leaves.store(true, SeqCst)),
             Fault::Save(node) => self.on(node, |it| it.saves.store(true, SeqCst)),
@@ -100,6 +101,18 @@ impl Driver<'_> {
                 self.apply(Fault::Start(node));
             }
         }
+    }
+
+    fn inject(&mut self, node: usize, fault: DiskFault) {
+        let is_late = node >= self.world.scenario.nodes - self.world.scenario.late;
+        match fault {
+            DiskFault::Hang(_) | DiskFault::FailReads(_) => {}
+            // A node that has not joined yet has no replicas to repair itself from.
+            _ if is_late && self.world.known_by(node).is_none() => return,
+            DiskFault::LoseTail(_) | DiskFault::LoseEngine => self.stop(node, false),
+            DiskFault::FlipBit { .. } | DiskFault::FailCompaction => {}
+        }
+        self.on(node, |it| it.disk.inject(fault));
     }
 
     fn on(&self, node: usize, change: impl FnOnce(&Machine)) {
@@ -166,13 +179,15 @@ impl Driver<'_> {
         }
     }
 
-    /// Ends all faults.
+    /// Ends all faults, except for the damage that the nodes must repair.
     pub(super) fn heal(&mut self) {
         let nodes = self.world.scenario.nodes;
         self.apply(Fault::Noise(0));
         for a in 0..nodes {
             self.apply(Fault::Clock(a, 0));
             self.apply(Fault::Fill(a, Room::Enough));
+            self.apply(Fault::Disk(a, DiskFault::Hang(None)));
+            self.apply(Fault::Disk(a, DiskFault::FailReads(None)));
             self.apply(Fault::Busy(a, false));
             self.apply(Fault::Continue(a));
             self.apply(Fault::Start(a));

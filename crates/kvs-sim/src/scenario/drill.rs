@@ -1,5 +1,6 @@
 //! The choice of a drill.
 
+use crate::disk::{DiskFault, Hang};
 use crate::random::Draw;
 
 /// One fault or operation on the healed cluster. Because nothing else goes wrong, the cluster must keep serving.
@@ -15,6 +16,12 @@ pub enum Drill {
     Restore,
     /// Other processes keep all machines busy. The ring must get slower, and nothing else.
     BusyMachines,
+    /// One disk is damaged. The other nodes must serve every key within 10 s, and the node must repair itself.
+    DamagedDisk(DiskFault),
+    /// One disk hangs. The other nodes must serve every key within 10 s, and the node must return afterwards.
+    HungDisk(Hang),
+    /// All disks hang. No node may step down.
+    AllDisksHung(Hang),
 }
 
 impl Drill {

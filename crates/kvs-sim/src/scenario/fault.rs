@@ -2,7 +2,7 @@
 
 use kvs_rng::layout::Quorum;
 
-use crate::disk::Room;
+use crate::disk::{DiskFault, Room};
 
 /// A fault, or the end of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +39,8 @@ pub enum Fault {
     Rename(usize),
     /// A node's disk has this much free space from now on.
     Fill(usize, Room),
+    /// A node's disk goes bad, or works again.
+    Disk(usize, DiskFault),
     /// The process is paused, as by `SIGSTOP`.
     Pause(usize),
     /// The paused process resumes.

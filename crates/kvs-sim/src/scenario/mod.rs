@@ -1,5 +1,6 @@
 //! Scenarios: a cluster and its fault schedule, generated from the seed before the simulation starts.
 
+mod bad_disk;
 mod changes;
 mod clients;
 mod clocks;

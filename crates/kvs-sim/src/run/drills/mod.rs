@@ -1,5 +1,6 @@
 //! Drills: single faults and operations on the healed cluster, during which it must keep serving.
 
+mod bad_disks;
 mod busy_machines;
 mod full_disks;
 mod outages;
@@ -10,6 +11,7 @@ use kvs_rng::layout::Quorum;
 use super::Driver;
 use crate::big_bucket;
 use crate::check::Violation;
+use crate::disk::DiskFault;
 use crate::net::address_of;
 use crate::probes::{Probe, with_retries};
 use crate::scenario::{Drill, Fault};
@@ -23,6 +25,9 @@ impl Driver<'_> {
             Some(Drill::FillDisks) => self.fill_disks(),
             Some(Drill::Restore) => self.restore(),
             Some(Drill::BusyMachines) => self.keep_machines_busy(),
+            Some(Drill::DamagedDisk(fault)) => self.break_disk(fault),
+            Some(Drill::HungDisk(hang)) => self.break_disk(DiskFault::Hang(Some(hang))),
+            Some(Drill::AllDisksHung(hang)) => self.hang_all_disks(hang),
             None => Ok(()),
         }
     }

@@ -1,21 +1,28 @@
-//! A simulated disk that loses unsynced writes and can fill up.
+//! A simulated disk that loses unsynced writes, can fill up, and can [go bad](DiskFault).
+
+mod faults;
+mod volume;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Bound, ControlFlow};
+use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::engine::{
-    Engine, EngineError, EngineResult, ExpiryHorizon, SnapshotScan, Visit, Wait, WriteSet,
+    Engine, EngineError, EngineResult, ExpiryHorizon, Io, SnapshotScan, Visit, Volume, Wait,
+    WriteSet,
 };
-use kvs_core::scan::is_empty;
+use kvs_core::internal::disk::Loss;
 use kvs_core::{Order, Outcome, Range};
 use parking_lot::Mutex;
 
 use crate::assigned_versions::Mints;
 use crate::clock::SimClock;
 use crate::cpu::{self, Cpu};
+use faults::Damage;
+
+pub use faults::{DiskFault, Hang, ReadError};
 
 /// A node's disk: an in-memory ordered map that outlives the node. Clones share it.
 ///
@@ -41,19 +48,37 @@ pub enum Room {
     Nothing,
 }
 
+type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// The contents of a data directory.
+#[derive(Clone, Debug, Default)]
+struct Directory {
+    rows: Rows,
+    damage: Damage,
+    /// The second copy of the vital rows.
+    vital: Option<Vec<u8>>,
+    loss: Loss,
+}
+
 #[derive(Debug, Default)]
 struct State {
-    rows: BTreeMap<Vec<u8>, Vec<u8>>,
+    directory: Directory,
+    /// The engine that a rebuild is filling.
+    spare: Option<SimDisk>,
+    hang: Option<Hang>,
+    read_error: Option<ReadError>,
+    /// The undo records of the synced writes since the engine was opened, oldest first.
+    synced: Vec<Vec<Undo>>,
     /// The undo records of the writes since the last sync, oldest first.
     unsynced: Vec<Vec<Undo>>,
     /// The number of syncs with simulated latency.
     syncs: u64,
     /// Rows that ignore writes.
     fixed: BTreeSet<Vec<u8>>,
-    /// An operator's copy of the rows.
-    copy: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// An operator's copy of the directory.
+    copy: Directory,
     room: Room,
-    /// The number of writes refused for lack of space.
+    /// The number of calls that have failed for lack of space, or with a temporary read error.
     refused: u64,
     /// Whether the node learns of a full disk only by a refused write, and can't use the reserve for large values.
     hides_reserve: bool,
@@ -96,7 +121,7 @@ impl SimDisk {
     /// Drops the rows that have expired by `horizon`, or by the disk's own if it is `None`.
     pub(crate) fn drop_expired(&self, horizon: Option<&ExpiryHorizon>) {
         let horizon = horizon.unwrap_or(&self.horizon);
-        self.state.lock().rows.retain(|key, value| !horizon.may_drop(key, value));
+        self.state.lock().directory.rows.retain(|key, value| !horizon.may_drop(key, value));
     }
 
     /// Discards the unsynced writes except the first `kept`, and returns how many were lost.
@@ -104,10 +129,8 @@ impl SimDisk {
         let mut state = self.state.lock();
         let kept = kept.min(state.unsynced.len());
         let lost = state.unsynced.split_off(kept);
-        state.unsynced.clear();
-        for (key, before) in lost.iter().flatten().rev() {
-            state.set(key, before.clone());
-        }
+        state.sync();
+        state.undo(&lost);
         if !lost.is_empty() {
             self.mints.orphan();
         }
@@ -120,17 +143,17 @@ impl SimDisk {
         self.mints.orphan();
     }
 
-    /// Takes a copy of the rows, replacing any earlier copy.
+    /// Takes a copy of the directory, replacing any earlier copy.
     pub fn copy(&self) {
         let mut state = self.state.lock();
-        state.copy = state.rows.clone();
+        state.copy = state.directory.clone();
     }
 
-    /// Replaces the rows with the copy.
+    /// Replaces the directory with the copy.
     pub fn put_back(&self) {
         let mut state = self.state.lock();
-        state.rows = state.copy.clone();
-        state.unsynced.clear();
+        state.directory = state.copy.clone();
+        state.clear_log();
         self.mints.orphan();
     }
 
@@ -153,7 +176,7 @@ impl SimDisk {
         self.state.lock().hides_reserve = true;
     }
 
-    /// Returns the number of writes refused for lack of space.
+    /// Returns the number of calls that have failed for lack of space, or with a temporary read error.
     pub fn refused(&self) -> u64 {
         self.state.lock().refused
     }
@@ -163,15 +186,17 @@ impl SimDisk {
         self.state.lock().unsynced.len()
     }
 
-    /// Makes all writes so far survive a power loss.
+    /// Makes all writes so far survive a power loss, unless syncs hang.
     pub fn sync_all(&self) {
-        self.state.lock().unsynced.clear();
+        if !self.hangs(Io::Sync) {
+            self.state.lock().sync();
+        }
     }
 
     /// Returns all rows whose stored key starts with `prefix`.
     pub fn rows(&self, prefix: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
         let state = self.state.lock();
-        let from_prefix = state.rows.range(prefix.to_vec()..);
+        let from_prefix = state.directory.rows.range(prefix.to_vec()..);
         from_prefix
             .take_while(|(key, _)| key.starts_with(prefix))
             .map(|(key, value)| (key.clone(), value.clone()))
@@ -181,11 +206,26 @@ impl SimDisk {
     /// Overwrites this disk's rows with those of `other` whose stored key starts with `prefix`.
     pub(crate) fn take_over(&self, prefix: &[u8], other: &Self) {
         let rows = other.rows(prefix);
-        self.state.lock().rows.extend(rows);
+        self.state.lock().directory.rows.extend(rows);
     }
 }
 
 impl State {
+    fn sync(&mut self) {
+        self.synced.append(&mut self.unsynced);
+    }
+
+    fn clear_log(&mut self) {
+        self.synced.clear();
+        self.unsynced.clear();
+    }
+
+    fn undo(&mut self, writes: &[Vec<Undo>]) {
+        for (key, before) in writes.iter().flatten().rev() {
+            self.set(key, before.clone());
+        }
+    }
+
     fn check_space(&mut self, writes: &WriteSet) -> EngineResult<()> {
         let is_large = |value: &[u8]| value.len() >= LARGE_BYTES;
         let is_kept_out = self.hides_reserve && writes.iter().filter_map(|it| it.1).any(is_large);
@@ -201,8 +241,8 @@ impl State {
 
     fn set(&mut self, key: &[u8], value: Option<Vec<u8>>) -> Option<Vec<u8>> {
         match value {
-            Some(value) => self.rows.insert(key.to_vec(), value),
-            None => self.rows.remove(key),
+            Some(value) => self.directory.rows.insert(key.to_vec(), value),
+            None => self.directory.rows.remove(key),
         }
     }
 }
@@ -216,17 +256,20 @@ impl Engine for SimDisk {
         None
     }
 
-    fn get(&self, key: &[u8], _: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
+    fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
+        let state = self.begin(Io::Read, wait)?;
         self.cpu.charge(cpu::GET);
-        if let Some(value) = self.state.lock().rows.get(key) {
+        state.directory.damage.check_get(key)?;
+        if let Some(value) = state.directory.rows.get(key) {
             found(value);
         }
         Ok(())
     }
 
-    fn write(&self, writes: &WriteSet, sync: bool, _: Wait) -> EngineResult<()> {
-        let mut state = self.state.lock();
+    fn write(&self, writes: &WriteSet, sync: bool, wait: Wait) -> EngineResult<()> {
+        let mut state = self.begin(if sync { Io::Sync } else { Io::Write }, wait)?;
         state.check_space(writes)?;
+        state.directory.damage.admit(writes)?;
         let mut undo = Vec::with_capacity(writes.len());
         for (key, value) in writes.iter() {
             self.cpu.charge(cpu::SCAN_OR_WRITE);
@@ -241,17 +284,17 @@ impl Engine for SimDisk {
         }
         state.unsynced.push(undo);
         if sync {
-            state.unsynced.clear();
+            state.sync();
         }
         Ok(())
     }
 
-    fn scan(&self, range: &Range, order: Order, _: Wait, visit: Visit<'_>) -> EngineResult<()> {
-        scan(&self.state.lock().rows, range, order, &mut |key, value| {
+    fn scan(&self, range: &Range, order: Order, wait: Wait, visit: Visit<'_>) -> EngineResult<()> {
+        let state = self.begin(Io::Read, wait)?;
+        state.directory.damage.scan(&state.directory.rows, range, order, &mut |key, value| {
             self.cpu.charge(cpu::SCAN_OR_WRITE);
             visit(key, value)
-        });
-        Ok(())
+        })
     }
 
     fn scan_all(&self, visit: Visit<'_>) -> EngineResult<()> {
@@ -259,17 +302,24 @@ impl Engine for SimDisk {
     }
 
     fn with_snapshot(&self, read: &mut dyn FnMut(SnapshotScan<'_>)) -> EngineResult<()> {
-        let rows = self.state.lock().rows.clone();
+        let rows = self.state.lock().directory.rows.clone();
         read(&|range, order, visit| {
-            scan(&rows, range, order, visit);
-            Ok(())
+            self.begin(Io::Read, Wait::Allowed)?.directory.damage.scan(&rows, range, order, visit)
         });
         Ok(())
     }
 
-    fn sync(&self, _: Wait) -> EngineResult<()> {
-        self.sync_all();
+    fn sync(&self, wait: Wait) -> EngineResult<()> {
+        self.begin(Io::Sync, wait)?.sync();
         Ok(())
+    }
+
+    fn hangs(&self, io: Io) -> bool {
+        self.state.lock().hang.is_some_and(|hang| hang.affects(io))
+    }
+
+    fn volume(&self) -> Option<Box<dyn Volume>> {
+        Some(Box::new(self.clone()))
     }
 
     fn sync_time(&self) -> Duration {
@@ -292,18 +342,6 @@ impl Engine for SimDisk {
         self.drop_expired(None);
         Ok(())
     }
-}
-
-fn scan(rows: &BTreeMap<Vec<u8>, Vec<u8>>, range: &Range, order: Order, visit: Visit<'_>) {
-    if is_empty(range) {
-        return;
-    }
-    let mut found = rows.range(range.clone());
-    let visit = |(key, value): (&Vec<u8>, &Vec<u8>)| visit(key, value);
-    let _: ControlFlow<()> = match order {
-        Order::Ascending => found.try_for_each(visit),
-        Order::Descending => found.rev().try_for_each(visit),
-    };
 }
 
 #[cfg(test)]
