@@ -9,11 +9,12 @@ use crate::setup::cache;
 use crate::sh::{self, Error, Result};
 
 /// The commit of each release, and the environment variable that passes its binary's path to the tests.
-pub(crate) const RELEASES: [(&str, &str); 4] = [
+pub(crate) const RELEASES: [(&str, &str); 5] = [
     ("cb22eda", "KVS_FIRST_RELEASE"),
     ("cb0a297", "KVS_SECOND_RELEASE"),
     ("058947e", "KVS_THIRD_RELEASE"),
     ("b5cecde", "KVS_FOURTH_RELEASE"),
+    ("7b23f22", "KVS_FIFTH_RELEASE"),
 ];
 
 /// Builds a release from git history if this machine hasn't yet, and returns the path of its binary.

@@ -31,6 +31,7 @@ pub(crate) struct Addresses {
 pub(crate) struct Node {
     pub(crate) name: String,
     pub(crate) program: PathBuf,
+    pub(crate) working_dir: PathBuf,
     /// The data directory.
     pub(crate) data: PathBuf,
     /// The command-line flags, apart from the addresses.
@@ -62,6 +63,7 @@ impl Node {
         Self {
             name: name.to_owned(),
             program: env!("CARGO_BIN_EXE_kvs").into(),
+            working_dir: ".".into(),
             data: directory.join(name),
             flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
             variables: Vec::new(),
@@ -148,6 +150,7 @@ impl Node {
             .env_remove("KVS_PASSWORD_FILE")
             .envs(buckets.map(|buckets| ("KVS_BUCKETS", buckets.to_string())))
             .envs(self.variables.clone())
+            .current_dir(&self.working_dir)
             .stdin(Stdio::null())
             .stdout(stdout)
             .stderr(stderr)

@@ -161,7 +161,7 @@ fn assert_league_is_readable(caller: Caller<'_>) {
     assert_eq!(caller.tiers(&copy), [2, 1, 2]);
 }
 
-/// Below level 4, `best` falls back to the command of the previous release.
+/// Below level 4, `best` falls back to the command of the fourth release.
 fn assert_best_stores_data(caller: Caller<'_>) {
     let member = &caller.node.name;
     let path = format!("boards/laps/members/{member}");

@@ -1,5 +1,7 @@
 //! Upgrades from every earlier release.
 
+mod backups;
+mod data;
 mod fixtures;
 mod leagues;
 mod rolling;
@@ -18,6 +20,7 @@ enum Release {
     Second,
     Third,
     Fourth,
+    Fifth,
 }
 
 impl Release {

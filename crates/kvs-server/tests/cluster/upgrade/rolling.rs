@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use super::Release::*;
-use super::fixtures::{assert_has_data, assert_upgraded, start_ring};
+use super::Release::{self, *};
+use super::data::{assert_has_data, assert_upgraded, start_ring};
 use super::{THIS_RELEASE, stop_and_install};
 use crate::cluster::{Cluster, start_together};
 use crate::membership::assert_nothing_lost;
@@ -12,8 +12,18 @@ use crate::support::assert_contains;
 
 #[test]
 #[ignore = "`cargo xtask test --thorough` builds the release for it"]
-fn a_ring_of_the_previous_release_is_upgraded_under_load() {
-    let (old, new) = (&*Fourth.binary(), Path::new(THIS_RELEASE));
+fn a_ring_of_the_fourth_release_is_upgraded_under_load() {
+    upgrade_under_load(Fourth);
+}
+
+#[test]
+#[ignore = "`cargo xtask test --thorough` builds the release for it"]
+fn a_ring_of_the_fifth_release_is_upgraded_under_load() {
+    upgrade_under_load(Fifth);
+}
+
+fn upgrade_under_load(release: Release) {
+    let (old, new) = (&*release.binary(), Path::new(THIS_RELEASE));
     assert_nothing_lost(Cluster::start_program(old, 3, &[]), |cluster, load, history| {
         // A node can be rolled back until the feature level is raised.
         for (n, binary) in [(0, new), (1, new), (2, new), (1, old), (1, new)] {

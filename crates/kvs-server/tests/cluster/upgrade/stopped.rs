@@ -1,7 +1,8 @@
 //! The stopped ring of any release upgrades itself when this release starts it.
 
 use super::Release::{self, *};
-use super::fixtures::{assert_has_data, assert_upgraded, stopped_ring};
+use super::data::{assert_has_data, assert_upgraded};
+use super::fixtures::stopped_ring;
 use crate::cluster::{Cluster, start_together};
 use crate::support::{assert_contains, kvs_command, stdout_of};
 use crate::{until_contains, until_true};
@@ -37,6 +38,11 @@ fn a_ring_of_the_fourth_release() {
     until_true("the level stays", || cluster.output(&["ring", "upgrade"]).status.success());
     until_contains(":2\r\n", set_tier);
     assert_has_data(&cluster[1], Fourth);
+}
+
+#[test]
+fn a_ring_of_the_fifth_release() {
+    upgrade(Fifth);
 }
 
 #[test]

@@ -1,0 +1,147 @@
+//! The data that each release stores before an upgrade.
+
+use super::Release::{self, *};
+use crate::cluster::Cluster;
+use crate::node::Node;
+use crate::support::assert_contains;
+use crate::until_contains;
+
+/// Some data of each type: the first release that has it, its writes, and a read. `#` stands for a word that the read returns.
+const DATA: &[(Release, &str, &str)] = &[
+    (First, "RING.PUT device/# #", "RING.GET device/#"),
+    (First, "SET greeting/# #", "GET greeting/#"),
+    (First, "SORTED.INSERT teams #", "SORTED.FLATTEN teams"),
+    (First, "LEADERBOARD.SET scorers # 12", "LEADERBOARD.TOP scorers"),
+    (Second, "HSET player # #", "HGET player #"),
+    (Second, "FILE.PUT replays # #", "FILE.GET replays #"),
+    (
+        Second,
+        "TABLE.CREATE players INDEX team\r\nTABLE.PUT players # '{\"team\":\"Arsenal\"}'",
+        "TABLE.QUERY players BY team EQUAL Arsenal",
+    ),
+    (
+        Second,
+        "SEARCH.CREATE games TEXT home\r\nSEARCH.PUT games # '{\"home\":\"Arsenal\"}'",
+        "SEARCH.QUERY games arsenal",
+    ),
+    (Third, "SELECT 1\r\nRPUSH jobs #", "SELECT 1\r\nLRANGE jobs 0 -1"),
+    (Third, "SADD tags #", "SMEMBERS tags"),
+    (Third, "ZADD scores 1 #", "ZRANGE scores 0 -1"),
+    (Third, "XADD events * kind #", "XRANGE events - +"),
+    (Third, "BOARD.DECLARE cup COLUMNS points\r\nBOARD.SUBMIT cup ADD # 30", "BOARD.PAGE cup"),
+    (Third, "ACL SETUSER # on >pw ~* +@all", "AUTH # pw\r\nACL WHOAMI"),
+    (
+        Fourth,
+        "BOARD.DECLARE xp COLUMNS xp PERIODS season COHORT 3 TIERS 2 PROMOTE 1\r\nBOARD.ADD xp # 35",
+        "BOARD.COHORT xp #",
+    ),
+    (
+        Fifth,
+        "BOARD.DECLARE league-# COLUMNS xp PERIODS season COHORT 3 TIERS 2 PROMOTE 1 RELEGATEINACTIVE YES\r\n\
+         BOARD.ADD league-# ann 5\r\nBOARD.ALTER league-# TIERS 4 PROMOTEMIN 10\r\nBOARD.CLOSE league-# season:1\r\n\
+         BOARD.SETTIER league-# # 4\r\nBOARD.BEST league-# # 5 DATA lap\r\nBOARD.ALTER league-# COHORT 5",
+        "BOARD.COHORT league-# #",
+    ),
+    (First, "FEED.ADD goals #", "FEED.ALL goals"),
+];
+
+/// The words of the writes before and after the upgrade.
+const OLD: &str = "before";
+pub(super) const NEW: &str = "after";
+
+/// Starts three nodes of `release`, and stores its data.
+pub(super) fn start_ring(release: Release) -> Cluster {
+    // With synced writes, the nodes know on any machine that they have lost nothing.
+    let mut flags = vec!["--durability", "always"];
+    if release >= Fifth {
+        // A standby needs as many buckets, and loads a few much faster.
+        flags.extend(["--buckets", "16"]);
+    }
+    let cluster = Cluster::start_program(&release.binary(), 3, &flags);
+    cluster[0].wait_for_voters();
+    for node in cluster.nodes() {
+        until_contains("+OK\r\n+OK", || node.redis("RING.PUT probe 1"));
+    }
+    for (writes, _) in data_of(release) {
+        let replies = send(&cluster[0], writes, OLD);
+        assert!(!replies.lines().any(|it| it.starts_with('-')), "{writes}: {replies}");
+    }
+    cluster
+}
+
+fn send(node: &Node, requests: &str, word: &str) -> String {
+    node.redis(&requests.replace('#', word))
+}
+
+fn data_of(release: Release) -> impl Iterator<Item = (&'static str, &'static str)> {
+    DATA.iter()
+        .filter(move |(since, ..)| *since <= release)
+        .map(|&(_, writes, read)| (writes, read))
+}
+
+/// Returns the reads of all data but plain records, which have no log.
+fn logged_reads(release: Release) -> impl Iterator<Item = &'static str> {
+    data_of(release).map(|(_, read)| read).filter(|read| !read.starts_with("RING."))
+}
+
+/// Returns the line of a reply that has `word`.
+fn line(word: &str) -> String {
+    format!("\n{word}\r")
+}
+
+/// Stores `word` in every type of `release` through one node, and reads it through another.
+pub(super) fn store_word(nodes: &[Node], release: Release, word: &str) {
+    for (writes, read) in data_of(release) {
+        until_contains(&line(word), || {
+            send(&nodes[0], writes, word);
+            send(&nodes[1], read, word)
+        });
+    }
+}
+
+/// Waits until `node` returns all the data that [`start_ring`] has stored.
+pub(super) fn assert_has_data(node: &Node, release: Release) {
+    until_contains(&line(OLD), || send(node, "RING.GET device/#", OLD));
+    assert_has_word(node, release, OLD);
+}
+
+/// Waits until every type with a log has `word`.
+pub(super) fn assert_has_word(node: &Node, release: Release, word: &str) {
+    for read in logged_reads(release) {
+        until_contains(&line(word), || send(node, read, word));
+    }
+    if release >= Fifth {
+        let league = format!("/v1/boards/league-{word}");
+        node.wait_for_http(&format!("{league}/members/{word}/cohort"), r#""tier":4"#);
+        // The open season keeps its cohorts of three.
+        let rules = [
+            r#""cohort":3"#,
+            r#""cohort":5"#,
+            r#""promote_min":10"#,
+            r#""relegate_inactive":true"#,
+        ];
+        assert_contains(&node.wait_for_http(&league, "200 OK"), &rules);
+    }
+}
+
+/// Asserts that no type with a log has `word`.
+pub(super) fn assert_lacks_word(node: &Node, release: Release, word: &str) {
+    for read in logged_reads(release) {
+        let reply = send(node, read, word);
+        assert!(!reply.contains(&line(word)), "{read}: {reply}");
+    }
+}
+
+/// Asserts that `nodes` have upgraded a ring of `release`: they accept the writes of every type, and keep the old data.
+pub(super) fn assert_upgraded(nodes: &[Node], release: Release) {
+    // Older rings reach the level of the fourth release automatically.
+    let (features, level) = if release >= Fifth { (release, 4) } else { (Fourth, 3) };
+    for node in nodes {
+        node.wait_for_http("/readyz", "200 OK");
+        node.wait_for_ring("the level stays", |ring| ring["level"] == level);
+    }
+    assert_has_data(&nodes[0], release);
+    store_word(nodes, features, NEW);
+    nodes[0].run(&["index", "rebuild", "games"]);
+    nodes.iter().for_each(|node| assert_has_data(node, release));
+}
