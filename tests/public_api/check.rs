@@ -17,6 +17,7 @@ mod model {
 
     trait_items! { Model {
         type State, type Command, type Answer, initial, step, is_read, may_serve, learn, canonical,
+        PREFERS_RESPONSE_ORDER,
     } }
 }
 
@@ -74,4 +75,22 @@ mod verdict {
     fields! { Stuck { placed, next, state } }
     variants! { Verdict { Holds, Violated, Undecided, .. } }
     methods! { Verdict { holds, is_violated } }
+}
+
+mod board {
+    use kvs_check::board::{Audit, Entry, History, Period, Read, Receipt, Submit};
+
+    fields! { Audit { reads, closed, closings } }
+    fields! { Entry { rank, member, score } }
+    fields! { History { submits, reads, audits } }
+    methods! { History { violations } }
+    fields! { Period { kind, number } }
+    methods! { Period { ALL_TIME } }
+    fields! { Read { invoked, returned, period, entries } }
+    fields! { Receipt { rank, scores } }
+    fields! { Submit { member, bit } }
+}
+
+mod model_unique_writes {
+    use kvs_check::model::unique_writes::UniqueWrites;
 }

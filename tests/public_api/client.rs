@@ -11,22 +11,25 @@ mod root {
     fields! { AddressError { text } }
     fields! { Authority(0) }
     variants! { ClientError {
-        Nowhere, Unreachable, Password, Refused, Unavailable, Unknown, Lost, Stranger, Answer, ..
+        Nowhere, Unreachable, Password, Refused, Unavailable, Unknown, Lost, Stranger, Answer,
+        LevelTooLow, ..
     } }
-    methods! { ClientError { is_retryable, outcome } }
+    methods! { ClientError { is_retryable, is_unknown_command, outcome } }
     methods! { Connection {
-        cancel_moving, compact, delete, execute, get, keys, leave_ring, open, ping, place_member,
-        put, put_lasting, records, remove_member, ring_plan(_, &[&str]), ring_status,
-        ring_writes(_, &[&str]), scan, search, set_quorum, strange, time_ms, upgrade_ring,
-        write_batch, write_batch_lasting, home_database, remove_user, set_user(_, _, &[&str]), users,
+        cancel_moving, compact, delete, execute, get, has_level, home_database, keys, leave_ring,
+        open, ping, place_member, put, put_lasting, records, remove_member, remove_user,
+        reset_clock, ring_plan(_, &[&str]), ring_status, ring_writes(_, &[&str]), scan, search,
+        set_quorum, set_user(_, _, &[&str]), strange, time_ms, upgrade_ring, users, write_batch,
+        write_batch_lasting,
     } }
     methods! { Connection { backup_status, ring_top } }
     methods! { Link { answering_within, connection, move_on, new } }
     methods! { RemoteEntities { new } }
     methods! { RemoteRecords { new } }
     methods! { Servers {
-        answering_within, compact, connect, drop_index, env, keep_snapshot, keys, new, open_one,
-        read_snapshot, ready, records, release_snapshot, ring_writes(_, &[&str]), search,
-        reserve_guard, take_snapshot,
+        answering_within, compact, connect, drop_index, drop_index_in, env, has_level,
+        keep_snapshot, keys, new, open_one, read_snapshot, ready, records, release_snapshot,
+        reserve_guard, reset_clock, ring_status, ring_writes(_, &[&str]), search, search_in,
+        take_snapshot,
     } }
 }

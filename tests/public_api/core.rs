@@ -3,24 +3,29 @@
 mod root {
     use kvs_core::{
         Batch, BoxStream, CallOptions, CommandId, Compact, Consistency, Copies, Database, Dba,
-        DbaError, Durability, EntityStore, Iterate, Key, Op, Order, Outcome, Page, Range, Ready,
-        RecordPage, RecordPlace, RecordRow, Result, ResumeToken, Row, RowKind, RowRef, Scan,
-        Schema, Session, Snapshot, SnapshotPage, Store, StoredRow, Value, Versioned, delete_all,
-        prefix_end,
+        DbaError, Durability, EntityStore, IdempotencyKey, Iterate, Key, Op, Order, Outcome, Page,
+        Range, Ready, RecordPage, RecordPlace, RecordRow, Result, ResumeToken, Row, RowKind,
+        RowRef, Scan, Schema, Session, Snapshot, SnapshotPage, Store, StoredRow, Value, Versioned,
+        delete_all, prefix_end,
     };
 
     methods! { Batch {
         bytes, check, delete(_, &str), is_empty, len, makes_room, making_room, new, ops,
         priority, push, put(_, &str, &str),
     } }
-    fields! { CallOptions { deadline, consistency, session, command, lasting, .. } }
-    methods! { CallOptions { command, consistency, deadline, expires_at_ms, lasting, session } }
+    fields! { CallOptions {
+        deadline, consistency, session, command, lasting, max_age, idempotency_key, ..
+    } }
+    methods! { CallOptions {
+        command, consistency, deadline, expires_at_ms, idempotency_key, lasting, max_age, session,
+    } }
     variants! { Consistency { Linearizable, Session, Eventual, All, .. } }
     methods! { Database { COUNT, ZERO, all, is_reserved, is_zero, new, number, of, qualify, split } }
     variants! { DbaError {
         Limit, Deadline, WrongType, Encode, Decode, ResumeToken, CommandForgotten, CommandReused,
-        CommandAhead, Changed, Apart, DiskFull, MemoryFull, ReplicasFull, Halfway, Folder, LostWrites, Engine, Poisoned,
-        Unsupported, Quorum, Ring, WritesBlocked, Restoring, NotOwner, Io, TypeMismatch, Fenced, ..
+        CommandAhead, Changed, Apart, DiskFull, MemoryFull, ReplicasFull, Halfway, Folder,
+        LostWrites, Engine, Poisoned, Unsupported, Quorum, Ring, WritesBlocked, Restoring, NotOwner,
+        Io, TypeMismatch, Fenced, Standby, ..
     } }
     methods! { DbaError { decode(_, &str), encode(_, &str), is_conflict, is_retryable, outcome } }
     methods! { Key { check, clustering, new(&str, &str), partition } }
@@ -95,6 +100,7 @@ mod dba {
     trait_items! { Dba {
         get_with, put_with, delete_with, write_with, scan_with, try_write, write_all_with, locks,
         ranks, heads, changes, wrapped, is_shared, get, put, delete, write, scan, stream,
+        has_level_3,
     } }
     trait_items! { Iterate { keys, delete_prefix } }
     trait_items! { Ready { ready } }
@@ -122,8 +128,8 @@ mod engine {
     methods! { ExpiryHorizon { may_drop, new, set_limit, time_ms } }
     variants! { Wait { Never, Allowed } }
     methods! { WriteSet {
-        batch, bytes, expiring, is_empty, iter, len, makes_room, making_room, row, row_behind,
-        stored, with_capacity,
+        batch, bytes, delete_run(_, Vec<&str>), expiring, is_empty, iter, len, makes_room,
+        making_room, row, row_behind, stored, with_capacity,
     } }
 }
 
@@ -165,7 +171,9 @@ mod entity_capability {
     use kvs_core::entity::capability::{Catalog, ChangeLogs, Cluster, Snapshots, Transactions};
 
     trait_items! { Catalog { names, count, survey, block_restores } }
-    trait_items! { ChangeLogs { log_of, logs, wait_for_locks } }
+    trait_items! { ChangeLogs {
+        log_of, logs, wait_for_locks, subscriber_cache, local_logs, open_timers,
+    } }
     trait_items! { Cluster { is_upgraded, supports, part_of, part, flush, resume, neighbour } }
     trait_items! { Snapshots { view, header, pin, pinned } }
     trait_items! { Transactions { begin_all, try_extend, submit_all, rows_at, watch, is_unchanged } }
@@ -174,16 +182,20 @@ mod entity_capability {
 mod entity {
     use kvs_core::entity::{
         Begun, By, CapabilityRef, Changed, Changes, Collection, CollectionState, CommandId,
-        EntityName, EntityStore, Gone, HeaderCache, Held, KeyCount, Loading, LocalEntities, Locks,
-        Names, Part, Place, RESULTS_KEPT, Ranks, RemoteSubscription, Rows, Scanned, Scope, Started,
-        Submitted, SubscriptionUpdate, Survey, Turn, View, Watches, alone, changes, lay_over, lock,
-        ranks, run, start, start_beside, start_with_header, start_with_header_or,
-        try_start_with_header, with_counts, within,
+        CountedRows, Counts, CountsUpdate, EntityName, EntityStore, Gone, HeaderCache, Held,
+        KeyCount, Loading, LocalEntities, Locks, Marked, Names, Part, PendingCommits, Place,
+        RESULTS_KEPT, RankCache, Ranking, Ranks, RemoteSubscription, RowCache, RowKey, Rows,
+        Scanned, Scope, Started, Submitted, SubscriptionUpdate, Survey, Turn, View, Watches, alone,
+        changes, lay_over, lock, ranks, run, start, start_beside, start_with_header,
+        start_with_header_or, try_start_with_header, with_counts, within,
     };
 
     variants! { Begun { Turn, Done } }
     methods! { Changed { add, next, next_names, remove } }
-    methods! { Changes { has_subscribers, names, new_names, notify, notify_all, of, subscribe } }
+    methods! { Changes {
+        has_subscribers, names, new_names, notify, notify_all, notify_if(_, fn(&[u8]) -> _), of,
+        subscribe,
+    } }
     methods! { CommandId { as_bytes, from_bytes, made_ms, new } }
     fields! { EntityName { name, kind } }
     trait_items! { EntityStore {
@@ -206,16 +218,56 @@ mod entity {
     methods! { Place { part, skip_databases } }
     trait_items! { Ranks { rank, select, beyond } }
     fields! { Scanned(0) }
-    methods! { Scope { add, new(Vec<u8>, _), over(Vec<u8>, _, _), replaced_by, take } }
-    fields! { Survey { live, gone, next, .. } }
+    methods! { Scope {
+        add, dry_run(Vec<u8>, _), mark, new(Vec<u8>, _), over(Vec<u8>, _, _), replaced_by,
+        shared(Vec<u8>, _), take, undo,
+    } }
+    fields! { Survey { live, gone, next, expiring, .. } }
     methods! { Survey { of } }
     methods! { Turn { command, hold, hold_mut, into_parts, name, new(_, _, u8) } }
     methods! { View { end, new(_, fn() -> _), rows } }
     methods! { Watches { all_changed, changed, is_unchanged, starting_at, watch } }
+    fields! { Collection<State> { len, state, .. } }
+    methods! { Collection<State> {
+        LAYOUT, add_to, commit, decode_or_new(_, _, fn() -> _), key, load, load_or_new, new, prefix,
+    } }
+    trait_items! { CollectionState { TYPE, TAG, GENERATION_BYTES, EXISTS_WHEN_EMPTY } }
+    trait_items! { CountedRows { counts, lock_to_load } }
+    methods! { Counts { is_changed_by, new, prepare } }
+    methods! { CountsUpdate { apply, cancel } }
+    fields! { Marked { rows, bytes, makes_room, .. } }
+    methods! { PendingCommits {
+        defer, forward, is_behind, is_ordered, new, release, take_lock, wait,
+        with_lock::<String>(_, _, fn() -> _),
+    } }
+    methods! { RankCache { bytes } }
+    methods! { Ranking {
+        beyond, count_before, derived, finish, insert, is_empty, len, new, page, pivot, rank,
+        ranks_of, remove, scan_all, select,
+    } }
+    methods! { RemoteSubscription { insert, names, replace, reset, take_update, updated } }
+    methods! { RowCache { forget, forget_all, get, get_row, keep, keep_row, new, wrote_row } }
+    methods! { RowKey { new } }
+    methods! { Rows {
+        buffered, dba, deletes, get, header, lock, name, new, options, random, row, scan,
+        state::<i64>, with, with_random, write,
+    } }
+    fields! { SubscriptionUpdate { add, remove, .. } }
+    methods! { SubscriptionUpdate { is_empty } }
+
+    #[derive(Default, serde::Serialize, serde::Deserialize)]
+    struct State;
+
+    impl CollectionState for State {
+        const TYPE: &'static str = "state";
+        const TAG: u8 = 0x80;
+    }
 }
 
 mod entity_changelog {
-    use kvs_core::entity::changelog::{FOLLOWERS, ROWS, name};
+    use kvs_core::entity::changelog::{FOLLOWERS, ROWS, SubscriberCache, TIMERS, is_name, name};
+
+    methods! { SubscriberCache { invalidate, is_empty, new, set_empty } }
 }
 
 mod entity_dump {
@@ -236,7 +288,7 @@ mod entity_history {
 }
 
 mod entity_ledger {
-    use kvs_core::entity::ledger::{FOLLOWERS, ROWS, name};
+    use kvs_core::entity::ledger::{FOLLOWERS, ROWS, SubscriberCache, TIMERS, is_name, name};
 }
 
 mod entity_whole {
@@ -248,8 +300,8 @@ mod env {
 
     use kvs_core::env::{
         Background, Backoff, Clock, Env, ManualClock, Pause, Place, Random, SeededRandom,
-        SystemClock, SystemRandom, WaitingRoom, after, blocking, boot_id, in_background,
-        open_files_max, quick, raise_open_files_max, spawn, uncancelled,
+        SteadyClock, SystemClock, SystemRandom, TimeFloor, WaitingRoom, after, blocking, boot_id,
+        in_background, open_files_max, quick, raise_open_files_max, spawn, uncancelled,
     };
 
     methods! { Backoff { delay, from_millis, new, next_delay, reset, wait, wait_within } }
@@ -265,6 +317,7 @@ mod env {
     trait_items! { Random { fill, next_u64 } }
     methods! { SeededRandom { new } }
     methods! { WaitingRoom { enter, new } }
+    fields! { TimeFloor { resets, time_ms } }
 }
 
 mod env_net {
@@ -287,7 +340,7 @@ mod file {
     fields! { Cleaned { runs, chunks, .. } }
     trait_items! { Directories { run } }
     methods! { DirectoryCommand { apply, is_query } }
-    methods! { Draft { create, keep } }
+    methods! { Draft { create, create_private, keep } }
     variants! { FileError {
         NotFound, Exists, Name, Range, Changed, Damaged, Source, Expired, Replaced, Reserved,
         Upload, Dba, ..
@@ -340,9 +393,10 @@ mod format_stored_key {
 
 mod limits {
     use kvs_core::limits::{
-        BATCH_BYTES_MAX, BATCH_OPS_MAX, CLUSTERING_BYTES_MAX, LimitError, PAGE_BYTES_MAX,
-        PAGE_ROWS_MAX, PARTITION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX, at_most,
-        check_clustering, check_partition, check_transaction, check_value,
+        BATCH_BYTES_MAX, BATCH_OPS_MAX, CLUSTERING_BYTES_MAX, ELEMENT_LENGTH, LimitError,
+        MEMBER_LENGTH, PAGE_BYTES_MAX, PAGE_ROWS_MAX, PARTITION_BYTES_MAX, TRANSACTION_OPS_MAX,
+        VALUE_BYTES_MAX, VALUE_LENGTH, at_most, check_clustering, check_partition,
+        check_transaction, check_value,
     };
 
     fields! { LimitError { what, found, limit } }
@@ -409,7 +463,7 @@ mod store {
     } }
     methods! { StoredRows {
         bulk_load, can_bulk_load, delete_range, get, heads, holds, scan, scan_once, scan_partition,
-        synced, try_write, write, write_unsynced,
+        synced, try_get::<String>(_, _, fn(&[u8]) -> _), try_write, write, write_unsynced,
     } }
 }
 
@@ -419,18 +473,64 @@ mod stream {
 
 mod entity_expiry {
     use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+
+    methods! { Expiry { end_ms(_, _, fn() -> _) } }
+    methods! { ExpiryCondition { is_met } }
+    methods! { Lifetime { new } }
 }
 
 mod entity_lifecycle {
     use kvs_core::entity::lifecycle::{
-        KeyRange, MARKER, RowLayout, WithGeneration, copy, delete, expire, has_marker,
-        prefix_range, sweep,
+        KeyRange, MARKER, RowLayout, WithGeneration, copy, delete, delete_header, expire,
+        has_marker, prefix_range, sweep,
     };
+
+    fields! { RowLayout { live_rows, with_generation } }
+    methods! { RowLayout { HEADER_ONLY, is_header_only, needs_marker } }
 }
 
 mod entity_operation {
     use kvs_core::entity::operation::{
-        Access, Context, LifecycleStep, Operation, OperationError, Output, PAGE_ITEMS_MAX, Refusal,
-        Since, TypeError, page_items, run,
+        Access, Context, LifecycleStep, Movement, Operation, OperationError, Output,
+        PAGE_ITEMS_MAX, Refusal, Since, TypeError, page_items, run,
     };
+
+    variants! { Access { ReadRow, ReadSnapshot, Write } }
+    fields! { Context { rows, name, options, env, .. } }
+    methods! { Context { apply_to_header::<kvs_feed::FeedCommand>, into_rows, new } }
+    variants! { LifecycleStep { Clear, Cleanup, Outbox, .. } }
+    variants! { Movement { Push, Pop } }
+    trait_items! { Operation {
+        TYPE, LAYOUT, type Error, access, apply, lifecycle, leaves_garbage, movement, since,
+        value_use, is_empty_header, check, is_header_only, needs_rows, apply_to_header, after_copy,
+    } }
+    variants! { OperationError { Dba, Refused } }
+    methods! { Output { bytes, encoded, new(String), take::<String> } }
+    methods! { Refusal { decode::<kvs_collections::list::IndexError> } }
+    variants! { Since { FirstRelease, SecondRelease, Level2, Level3, Level4, .. } }
+    methods! { Since { LATEST } }
+    trait_items! { TypeError { TYPE } }
+}
+
+mod entity_idempotency {
+    use kvs_core::entity::idempotency::{
+        IdempotencyKey, IdempotentRequest, REPLY_BYTES_MAX, find, has_expired, reclaim, store,
+        writes,
+    };
+
+    methods! { IdempotencyKey {
+        BYTES_MAX, WINDOW_DEFAULT, WINDOW_MAX, new(&str), request, with_window,
+    } }
+}
+
+mod entity_outbox {
+    use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
+
+    fields! { Outbox { next, is_new, due_ms } }
+    fields! { Outgoing { id, feed, entry } }
+    variants! { Receipt { Delivered, Refused } }
+}
+
+mod env_private {
+    use kvs_core::env::private::{create_dir_all, options, restrict};
 }

@@ -12,7 +12,7 @@ mod root {
     fields! { Eid(0) }
     fields! { Entry<String> { eid, value } }
     methods! { Feed<String> {
-        TYPE, add, add_all, all, cleanup, cleanup_step, clear, get, head, is_empty, len,
+        LAYOUT, TYPE, add, add_all, all, cleanup, cleanup_step, clear, get, head, is_empty, len,
         new(_, &str), newer, next, prev, remove, remove_after, with, with_env,
     } }
     fields! { AddOptions { key, if_head } }
@@ -25,7 +25,7 @@ mod root {
     variants! { FeedEvent<String> { Added, Edited, Removed, Trimmed, Reset } }
     fields! { FeedInfo { len, head, time_ms, retention, position, .. } }
     fields! { FeedItem<String> { eid, time_ms, key, revision, value } }
-    methods! { FeedItem<String> { stamp, with_value::<u8> } }
+    methods! { FeedItem<String> { stamp, try_map::<String>(_, fn(_) -> _), with_value::<u8> } }
     fields! { FeedPosition { epoch, added, logged, trimmed } }
     methods! { FeedPosition { includes::<String> } }
     fields! { FeedRange { after, before, from, is_oldest_first } }
@@ -36,6 +36,8 @@ mod root {
     fields! { Retention { max_entries, max_age } }
     methods! { Retention { max_age, max_entries } }
     fields! { Written { eid, revision } }
+    methods! { ChangePage<String> { try_map::<String>(_, fn(_) -> _) } }
+    methods! { FeedChange<String> { try_map::<String>(_, fn(_) -> _) } }
 }
 
 mod timeline {

@@ -132,7 +132,7 @@ mod layout {
     } }
     fields! { ReplicaSet { nodes, quorum, gone } }
     fields! { Saver { id, name, absent } }
-    methods! { Saver { is_interrupted, is_restore } }
+    methods! { Saver { is_full_restore, is_interrupted, is_restore } }
     fields! { Share { primaries, replicas } }
     variants! { Stage { Copying, Joint, Settled } }
     methods! { Table { buckets, copies, lists, moved, nodes, replicas } }
@@ -161,9 +161,9 @@ mod log {
     methods! { Logs {
         arrived, begin_with_nothing, buckets_catching_up, buckets_in_doubt, buckets_open,
         buckets_out_of_sync, buckets_unserved, catch_up, close, counters, entities, handle,
-        have_owned, held_bytes, hold_if_empty, ignore_transfers, is_failing, layout_changed,
-        limit_transfers, mending, open, open_with, owners, release, retry_unserved, seen_up,
-        take_part, limit_retention, retained_bytes, has_full_peer,
+        has_full_peer, have_owned, held_bytes, hold_if_empty, ignore_transfers, is_failing,
+        layout_changed, limit_retention, limit_transfers, mending, open, open_with, owners,
+        rank_bytes, release, retained_bytes, retry_unserved, seen_up, take_part,
     } }
     variants! { Owner { Here, At, Nobody } }
     variants! { OwnerCallError { Peer, NoRegion, Message, .. } }
@@ -298,7 +298,10 @@ mod node {
 
     variants! { ClusterKeyError { Invalid, Unprotected, NotAccepted, StillInUse, .. } }
     fields! { KeyFingerprints { sending, alternates, .. } }
-    methods! { Node { cluster_keys, reset_clock, set_cluster_keys } }
+    methods! { Node {
+        can_serve, cluster_keys, has_level, reaches_entities, reset_clock, resume_time,
+        set_cluster_keys, trust_own_clock, upgrade_to,
+    } }
     fields! { CollectionPace { every, rows } }
     fields! { Exposed { address } }
     methods! { Exposed { check } }
@@ -317,19 +320,20 @@ mod node {
         durable, network, env, name, cluster_name, listen, advertise, join, quorum,
         allow_weak_quorum, hashing, virtual_nodes, level, zone, weight, resolver, gather_timeout,
         keep_alive, read_lease, transfer_rate, collections, log_limits, allow_unprotected, security,
-        gossip_keys, boot_id, timing, consensus, disk_patience, saver_silence, log_retention, ..
+        gossip_keys, boot_id, timing, consensus, disk_patience, saver_silence, log_retention,
+        version, bootstrap, replace_by_name, ..
     } }
     methods! { NodeConfig { new(&str, _), protect, protect_with } }
     variants! { NodeError {
         Store, Embedded, NoNode, LostIdentity, LostAlone, Entering, Recover, Exposed, ReadLease,
         OtherCluster, MixedFolder, Removed, Differs, Quorum, Layout, Transport, Membership,
-        Consensus, Found, Refused, JoinsItself, RunsElsewhere, Join, Update, ..
+        Consensus, Found, Refused, JoinsItself, RunsElsewhere, Join, Update, SkipsRelease, ..
     } }
     fields! { Release { version, level, .. } }
     fields! { Status {
         node, cluster, cluster_name, layout_version, layout_digest, level, quorum, warning, buckets,
         has_groups, state, leader, condition, buckets_to_recover, logs_in_doubt, moving, moving_for,
-        moving_waits_for, saver, members, ..
+        moving_waits_for, saver, members, unavailable_buckets, voter_warning, zone_warning, ..
     } }
     variants! { StopBlocker {
         Unreachable, Recovering, Logs, Hints, Rebalancing, NoRedundancy, Level, ..
@@ -337,16 +341,16 @@ mod node {
     methods! { StoppedNode { force_voters, id, layout, open } }
     variants! { Unready {
         Store, Consensus, ConsensusWaits, Left, Apart, CutOff, OldFolder, LostWrites, Recovering,
-        CatchingUp, Changing, Ring, Entities, ..
+        CatchingUp, Changing, Ring, Entities, Minority, Upgrading, ..
     } }
 }
 
 mod peers {
     use kvs_rng::peers::{Layouts, PeerError, Peers};
 
-    trait_items! { Layouts { current, fetch_newer } }
+    trait_items! { Layouts { current, fetch_newer, has_level } }
     fields! { PeerError { sent, reason } }
-    trait_items! { Peers { call, is_up } }
+    trait_items! { Peers { call, is_up, protocol, check_supports_transactions } }
 }
 
 mod replica {

@@ -37,9 +37,9 @@ mod root {
         search_text(_, &str), table, verify,
     } }
     methods! { Indexes {
-        answer, carry_out, close, directory, exists, idle, name_of, new, open::<String>,
-        open_following::<String>, open_hashes::<String>, pause, protect, remote, remove, reset,
-        retain, source,
+        answer, carry_out, close, directory, exists, idle, in_database, name_of, new,
+        open::<String>, open_following::<String>, open_hashes::<String>, pause, protect, remote,
+        remove, reset, retain, source,
     } }
     fields! { Moment { number, changes } }
     fields! { News { moment, records, last, more } }
@@ -52,7 +52,7 @@ mod root {
     } }
     variants! { SearchError {
         NoIndex, OtherFields, Field, Document, Query, Overtaken, Follows, FollowsHashes, Changed,
-        Damaged, Io, Engine, Partly, File, Elsewhere, ..
+        Damaged, Io, Engine, Partly, File, Elsewhere, KeyTaken, ..
     } }
     methods! { SearchError { is_retryable, outcome } }
     trait_items! { Source {
