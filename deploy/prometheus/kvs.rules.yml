@@ -164,6 +164,40 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day"
           manual: docs/operating/troubleshooting.md#a-disk-is-full
+      - alert: KvsDiskHangs
+        expr: kvs_disk_stalled == 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} does not respond"
+          manual: docs/operating/troubleshooting.md#a-disk-hangs
+      # An idle node has nothing to sync, so the age alone is no fault.
+      - alert: KvsSyncOverdue
+        expr: 'kvs_disk_last_sync_age_seconds > 10 and ignoring (call) kvs_disk_oldest_call_seconds{call="sync"} > 3'
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has not synced for {{ $value | humanizeDuration }}, so a power failure would lose its recent writes"
+          manual: docs/operating/troubleshooting.md#a-disk-hangs
+      - alert: KvsDiskDamageFound
+        expr: increase(kvs_disk_damage_found_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has found damaged data; check its disk"
+          manual: docs/operating/troubleshooting.md#a-disk-is-damaged
+      - alert: KvsDiskDamaged
+        expr: kvs_disk_damaged == 1
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has not repaired its damaged data; `kvs ring status` says why"
+          manual: docs/operating/troubleshooting.md#a-disk-is-damaged
+      - alert: KvsScrubFails
+        expr: kvs_scrub_failing == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} can't verify its data; `kvs ring status` says why"
+          manual: docs/operating/troubleshooting.md#a-disk-is-damaged
       - alert: KvsEngineFails
         expr: increase(kvs_engine_background_errors_total[10m]) > 0
         labels: { severity: critical }

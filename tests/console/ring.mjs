@@ -26,6 +26,7 @@ await page.getByText("2 / 3").waitFor();
 await page.getByText(/n1 .* is down/).waitFor();
 await page.locator("#state:not(.good)", { hasText: /degraded: 1 node down|read-only/ }).waitFor();
 await page.getByRole("row", { name: /^n2 up .*ops\/s.*iB/ }).waitFor();
+await page.getByRole("row", { name: /^n2 ok .* ago/ }).waitFor();
 
 // Nothing destructive is preselected.
 const member = page.getByRole("combobox", { name: "Member" });

@@ -402,6 +402,12 @@ impl Connection {
         self.query(&cmd("RING.RESETCLOCK"), true).await
     }
 
+    /// Runs `RING.SCRUB` with an optional keyword, and returns the report as JSON.
+    #[doc(hidden)]
+    pub async fn ring_scrub(&self, keyword: Option<&str>) -> Result<String> {
+        self.query(cmd("RING.SCRUB").arg(keyword), keyword != Some("STATUS")).await
+    }
+
     /// Returns the database that the Redis port serves as database 0, and whether keys are moving there. Sets it first if `wanted`.
     #[doc(hidden)]
     pub async fn redis_database(

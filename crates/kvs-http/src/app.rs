@@ -56,6 +56,11 @@ pub(crate) struct AppState {
 }
 
 impl AppState {
+    /// Describes the stall of the node's disk, if there is one. It never blocks.
+    pub(crate) fn stall(&self) -> Option<String> {
+        self.node.kvs()?.node()?.disk().stall
+    }
+
     /// Creates the state for `node`, with backups in the directory `archives`.
     pub(crate) fn new(node: Arc<dyn Node>, archives: PathBuf) -> Self {
         Self {

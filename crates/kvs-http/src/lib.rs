@@ -27,7 +27,7 @@
 //! | | |
 //! |---|---|
 //! | `/` | the web console |
-//! | `/healthz` | 200 while the process is running |
+//! | `/healthz` | 200 while the process is running, or 503 if a hung disk blocks all its workers |
 //! | `/readyz` | 200 if reads and writes are served and the node's data is up to date, otherwise 503 with the reason |
 //! | `/servez` | 200 if a load balancer should send clients to this node, otherwise 503 with the reason |
 //! | `/metrics` | Prometheus metrics, if the program has called [`install_metrics`] |
@@ -55,6 +55,7 @@
 //! - `validate`: rejects input that a route would ignore. `preconditions`: conditional requests.
 //! - `idempotency`: applies a retried write once. `stored_response`: what the retry gets.
 //! - `listener`: accepts and limits connections. `connection`: serves one, with timeouts.
+//! - `stall_responder`: answers while a hung disk blocks the runtime.
 //! - `request_metrics`: counts and times requests.
 
 mod api;
@@ -88,6 +89,7 @@ mod rights;
 mod route;
 mod route_table;
 mod router;
+mod stall_responder;
 mod standby;
 mod stored_response;
 mod table_records;

@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use crate::app::{App, AppState};
 use crate::events::{STREAMS_DEFAULT, Streams};
 use crate::idempotency::attempts;
+use crate::stall_responder::StallResponder;
 use crate::transactions::forward::Forwarding;
 use crate::{listener, router};
 
@@ -66,6 +67,7 @@ pub struct Listening {
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
     app: App,
+    stall_responder: Option<StallResponder>,
     /// Further tasks that run for as long as the port is open.
     tasks: Vec<Background>,
 }
@@ -143,8 +145,9 @@ pub(crate) fn listen(
     let (stop, stopping) = watch::channel(false);
     let app = Arc::new(app);
     let router = router::router(&app);
+    let stall_responder = Some(StallResponder::start(&listener, app.clone(), tls.clone())?);
     let task = env::spawn(listener::serve(listener, router, tls, connections_max, stopping));
-    Ok(Listening { address, stop, task, app, tasks: Vec::new() })
+    Ok(Listening { address, stop, task, app, stall_responder, tasks: Vec::new() })
 }
 
 impl Listening {
@@ -164,6 +167,7 @@ impl Listening {
 
     /// Closes the port, and waits up to five seconds for the requests in progress. A running job is cancelled.
     pub async fn stop(mut self) {
+        self.stall_responder = None;
         self.stop.send_replace(true);
         // After the timeout, `drop` aborts the task and closes the remaining connections.
         let _ = timeout(DRAIN_MAX, &mut self.task).await;

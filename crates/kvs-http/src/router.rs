@@ -9,6 +9,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post, put};
 use axum::{Extension, Router};
+use kvs::cluster::Unready;
 
 use super::app::App;
 use super::connection::Peer;
@@ -16,7 +17,7 @@ use super::middleware::{Access, Endpoint, Steps};
 use super::response::ApiError;
 use super::route::BoxedHandler;
 use super::tokens::Readable;
-use super::{console, console_api, openapi, route_table};
+use super::{console, console_api, openapi, route_table, telemetry};
 
 /// Returns the router. Every route except the health checks requires authentication.
 pub(super) fn router(app: &App) -> Router {
@@ -59,6 +60,21 @@ pub(super) fn router(app: &App) -> Router {
         .with_state(())
 }
 
+/// Returns the router for a node whose runtime is blocked by its disk. It serves the metrics, and fails everything else with the reason.
+pub(super) fn stalled(app: &App) -> Router {
+    let metrics = BoxedHandler::new(|State(app): State<App>| async move {
+        prometheus(telemetry::scrape_stalled(&*app.node).await)
+    });
+    let metrics = Arc::new(Endpoint::new(app.clone(), Readable::of(&[]), Access::Login, metrics));
+    let metrics =
+        move |Extension(peer): Extension<Peer>, request: Request| metrics.serve(peer, request);
+    let refuse = |State(app): State<App>| async move {
+        let stall = app.stall().unwrap_or_else(|| "a call has only just returned".to_owned());
+        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Unready::DiskStalled(stall).to_string())
+    };
+    Router::new().route("/metrics", get(metrics)).fallback(refuse).with_state(app.clone())
+}
+
 async fn no_route() -> ApiError {
     ApiError::not_found("no such route; /v1/openapi.json lists all routes")
 }
@@ -85,6 +101,9 @@ fn health(check: Result<(), String>, body: &'static str) -> Response {
 
 async fn metrics(State(app): State<App>) -> Response {
     app.streams.record_metrics();
-    let metrics = app.telemetry.scrape(&*app.node).await;
+    prometheus(app.telemetry.scrape(&*app.node).await)
+}
+
+fn prometheus(metrics: Bytes) -> Response {
     ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], metrics).into_response()
 }

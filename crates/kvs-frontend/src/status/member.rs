@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::OnceLock;
 
-use futures_util::future::{BoxFuture, FutureExt, join3};
+use futures_util::future::{BoxFuture, FutureExt, join4};
 use kvs::Kvs;
 use kvs::archive::shipping::StandbyPhase;
-use kvs::cluster::{self, Condition, NodeId, Release, State, Status, StopBlocker};
+use kvs::cluster::{self, Condition, NodeId, Release, State, Status, StopBlocker, Unready};
 use kvs::env::blocking;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::Node;
 use super::backups::Backups;
+use super::disk::{MemberDisk, unless_stalled};
 use super::ring_status::{
     EntityStatus, MemberRole, MemberState, MemberStatus, MovingStatus, QuorumStatus, RingState,
     RingStatus,
@@ -99,7 +100,7 @@ impl Node for Member {
             let Some(node) = self.0.node() else {
                 return self.0.ready().await.map_err(|error| error.to_string());
             };
-            let problems = node.problems().await.into_iter().map(|problem| problem.to_string());
+            let problems = problems(node).await.into_iter().map(|problem| problem.to_string());
             let problems = problems.chain(self.loading_warning());
             let problems: Vec<_> = problems.chain(blocking(open_files_warning).await).collect();
             if problems.is_empty() {
@@ -133,8 +134,9 @@ impl Node for Member {
             let Some(node) = self.0.node() else { return Value::Null };
             let Some(status) = node.status().await else { return Value::Null };
             let entities = Some(EntityStatus::from(node.logs()));
-            let (releases, blockers, problems) =
-                join3(node.releases(), node.stop_blockers(), node.problems()).await;
+            let (releases, blockers, disks, problems) =
+                join4(node.releases(), node.stop_blockers(), node.disks(), problems(node)).await;
+            let disks = disks.iter().map(|(id, disk)| (*id, MemberDisk::new(node, disk))).collect();
             let problems =
                 problems.iter().map(ToString::to_string).chain(self.loading_warning()).collect();
             let join_warning = node.logs().join_warning().map(str::to_owned);
@@ -143,11 +145,17 @@ impl Node for Member {
                 join_warning,
                 problems,
                 standby: self.1.is_standby(),
-                ..ring(&status, &releases, &blockers)
+                ..ring(&status, &releases, &disks, &blockers)
             })
         }
         .boxed()
     }
+}
+
+/// Returns why the node is not ready, even if its disk begins to hang during the checks.
+async fn problems(node: &cluster::Node) -> Vec<Unready> {
+    let problems = unless_stalled(node, node.problems()).await;
+    problems.unwrap_or_else(|stall| vec![Unready::DiskStalled(stall)])
 }
 
 /// Returns whether the reporting node's data is out of date or damaged.
@@ -158,6 +166,7 @@ fn is_recovering_data(status: &Status) -> bool {
 fn ring(
     status: &Status,
     releases: &BTreeMap<NodeId, Release>,
+    disks: &BTreeMap<NodeId, MemberDisk>,
     blockers: &[StopBlocker],
 ) -> RingStatus {
     let copies: u32 = status.members.iter().map(|member| member.share.replicas).sum();
@@ -193,7 +202,7 @@ fn ring(
         members: status
             .members
             .iter()
-            .map(|it| member(status, it, copies, releases.get(&it.id)))
+            .map(|it| member(status, it, copies, releases.get(&it.id), disks.get(&it.id)))
             .collect(),
         entities: None,
     }
@@ -221,6 +230,7 @@ fn member(
     member: &cluster::MemberStatus,
     copies: u32,
     release: Option<&Release>,
+    disk: Option<&MemberDisk>,
 ) -> MemberStatus {
     let is_recovering = member.id == status.node && is_recovering_data(status);
     let state = match member.state {
@@ -248,5 +258,6 @@ fn member(
         hints: Some(member.hints),
         version: release.map(|release| release.version.clone()),
         level: release.map(|release| release.level.number()),
+        disk: disk.cloned(),
     }
 }

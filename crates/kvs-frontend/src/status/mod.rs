@@ -1,6 +1,7 @@
 //! What a node reports about itself and its cluster.
 //!
 //! - `Node`: the status of the local node, which `Startup` and `Member` implement. `ring_status` and `ring_plan`: reports that both ports return.
+//! - `disk`: the damage, stalls and scrubs of the members.
 //! - `backups`: the state of scheduled backups. `shipping`: the status of a continuous backup and of a standby.
 //! - `diagnostics`: the slow log, the hottest and biggest keys, and the load of all nodes. `usage`: memory and CPU time.
 //! - [`top`]: the reports of `kvs top`. [`size_scan`]: finds the biggest keys. [`printable`]: binary keys as text.
@@ -9,6 +10,8 @@
 pub mod backups;
 #[cfg(feature = "server")]
 pub mod diagnostics;
+#[cfg(feature = "server")]
+pub mod disk;
 #[cfg(feature = "server")]
 mod member;
 #[cfg(feature = "server")]

@@ -10,6 +10,8 @@ use kvs::cluster::Logs;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::disk::MemberDisk;
+
 /// One node's view of the ring.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct RingStatus {
@@ -41,7 +43,7 @@ pub struct RingStatus {
     /// What to do if too few voters are up to change the layout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub voter_warning: Option<String>,
-    /// Whether any one node can be stopped now: all members are up, and all replicas are in sync.
+    /// Whether any one node can be stopped now: all members are up with working disks, and all replicas are in sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub safe_to_stop: Option<bool>,
     /// The reasons why `safe_to_stop` is false, as messages.
@@ -81,11 +83,13 @@ pub struct RingStatus {
 impl RingStatus {
     /// Returns the state as it is shown to people.
     pub fn label(&self) -> &'static str {
+        let mut disks = self.members.iter().filter_map(|member| member.disk.as_ref());
+        let has_bad_disk = disks.any(|disk| disk.stall.is_some() || disk.damage.is_some());
         match self.state {
             RingState::Unsatisfied => "no quorum",
             RingState::Readonly => "read-only",
             RingState::Effective if !self.unavailable_buckets.is_empty() => "partly unavailable",
-            RingState::Effective if !self.problems.is_empty() => "degraded",
+            RingState::Effective if has_bad_disk || !self.problems.is_empty() => "degraded",
             RingState::Effective => "healthy",
         }
     }
@@ -260,6 +264,9 @@ pub struct MemberStatus {
     /// The highest feature level that its release supports, if it is up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<u16>,
+    /// The state of its disk, if it answers and runs 0.1.3 or later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<MemberDisk>,
 }
 
 /// A member's health, as seen by the reporting node.

@@ -1,10 +1,11 @@
-//! `/v1/ring`: cluster status and membership changes.
+//! `/v1/ring`: cluster status, membership changes and scrubs.
 
 use std::sync::Arc;
 
 use axum::extract::State;
 use kvs::Kvs;
 use kvs::cluster::{Change, Layout, Node, ProposeError, Quorum};
+use kvs_frontend::status::disk::ScrubReport;
 use kvs_frontend::status::ring_plan::RingPlan;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -120,6 +121,24 @@ async fn reset_clock(Store(kvs): Store) -> ApiResult<Json<ClockReset>> {
     Ok(Json(ClockReset { nodes: node(&kvs)?.reset_clock().await }))
 }
 
+/// Starts a scrub on all members.
+async fn start_scrub(Store(kvs): Store) -> ApiResult<Json<ScrubReport>> {
+    let node = node(&kvs)?;
+    Ok(Json(ScrubReport::new(node, &node.scrub().await)))
+}
+
+/// Reports on the scrubs. The report names keys of all databases.
+async fn scrub_status(Store(kvs): Store) -> ApiResult<Json<ScrubReport>> {
+    let node = node(&kvs)?;
+    Ok(Json(ScrubReport::new(node, &node.disks().await)))
+}
+
+/// Deletes what this node can't read.
+async fn accept_loss(Store(kvs): Store) -> ApiResult<NoContent> {
+    node(&kvs)?.accept_loss().await?;
+    Ok(NoContent)
+}
+
 fn node(kvs: &Kvs) -> Result<&Node, ApiError> {
     kvs.node().ok_or_else(|| ApiError::bad_request("this server is not part of a ring"))
 }
@@ -165,6 +184,10 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::delete("/v1/ring/moving", "cancel_rebalance", "Cancels the rebalance in progress", cancel),
         Route::post("/v1/ring/reset-clock", "reset_clock", "Lets the ring's time go back to that of the system clocks", reset_clock)
             .example_response(200, r#"{"nodes":1}"#),
+        Route::post("/v1/ring/scrub", "start_scrub", "Makes every member verify its data now, without waiting for the result", start_scrub),
+        Route::get("/v1/ring/scrub", "get_scrub", "Returns the progress of each member's scrub, and names the data that it can't read", scrub_status)
+            .needs(Needs::Admin),
+        Route::post("/v1/ring/accept-loss", "accept_loss", "Deletes the damaged keys and records of this node, which must have no replicas", accept_loss),
         Route::post("/v1/ring/upgrade", "upgrade_ring", "Raises the feature level after the last node was upgraded", upgrade),
         Route::get(
             "/v1/ring/plan",

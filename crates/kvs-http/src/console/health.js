@@ -6,6 +6,20 @@ const STATES = { readonly: ["read-only", "fair"], unsatisfied: ["no quorum", "ba
 const NAMED_BUCKETS_MAX = 10;
 const REMOVE_ADVICE = "remove it under “Change the ring” and tick “Permanently lost”";
 
+/** @typedef {{ stall?: string, stepped_down: boolean, damage?: string, waits_for?: string[], scrub_error?: string,
+ *   last_sync_age_seconds: number, last_scrub_age_seconds?: number }} Disk */
+
+/** @type {(disk: Disk) => "stalled" | "damaged" | "ok"} */
+export const diskState = ({ stall, damage }) => stall ? "stalled" : damage ? "damaged" : "ok";
+
+/** @type {(member: { name: string, disk?: Disk }) => string[]} */
+const diskProblems = ({ name, disk }) => [
+  disk?.stall && `The disk of ${name} has stalled: ${disk.stall}.${disk.stepped_down ? " Other replicas serve its buckets." : ""}`,
+  disk?.damage && `The disk of ${name} is damaged: ${disk.damage}.`,
+  disk?.waits_for && `The recovery of ${name} is waiting for ${disk.waits_for.join(", ")} to come back.`,
+  disk?.scrub_error && `The last scrub of ${name} failed: ${disk.scrub_error}.`,
+].filter(Boolean);
+
 /** Returns the label and colour of the status badge. `not_ready` is the reason from /readyz, if any. */
 export function badge(not_ready, ring) {
   if (!ring) return ["starting", "fair"];
@@ -16,6 +30,10 @@ export function badge(not_ready, ring) {
     if (members) return [`degraded: ${count(members, "node")} ${state}`, colour];
   }
   if (ring.unavailable_buckets) return ["partly unavailable", "bad"];
+  for (const state of ["stalled", "damaged"]) {
+    const disks = ring.members.filter(({ disk }) => disk && diskState(disk) === state).length;
+    if (disks) return [`degraded: ${count(disks, "disk")} ${state}`, "bad"];
+  }
   return not_ready ? ["not ready", "fair"] : ["healthy", "good"];
 }
 
@@ -46,6 +64,7 @@ export function problems(not_ready, ring, is_admin) {
     ...(ring?.voter_warning && is_admin ? [ring.voter_warning] : []),
     ...(ring?.restore ? [ring.restore] : []),
     ...(ring?.warning ? [ring.warning] : []),
+    ...(ring?.members ?? []).flatMap(diskProblems),
     ...down.map((member) => `${member.name} (${member.address}) is down. ${is_admin ? advice(member, ring) : ""}`),
   ];
 }

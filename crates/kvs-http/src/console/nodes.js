@@ -1,7 +1,8 @@
-// The tables of the Ring view: the resources of each node, and its place in the ring.
+// The tables of the Ring view: the resources of each node, the health of its disk, and its place in the ring.
 
 import { metrics } from "./api.js";
 import { bytes, draw, duration, make, sparkline, table } from "./dom.js";
+import { diskState } from "./health.js";
 
 const COLOURS = ["#3f7fd9", "#d9822b", "#3a9d6a", "#b0539f", "#8a7a2c", "#2a9aa8", "#c4504a", "#7561c9"];
 const STATES = { up: "good", suspect: "fair", recovering: "fair", down: "bad" };
@@ -62,6 +63,15 @@ export function resources({ members, node }) {
     ] : Array(7).fill(UNKNOWN)),
   ]));
 }
+
+/** @type {(seconds?: number) => string} */
+const ago = (seconds) => seconds === undefined ? UNKNOWN : `${duration(seconds)} ago`;
+
+/** @type {(ring: { members: { name: string, disk?: import("./health.js").Disk }[] }) => HTMLElement} */
+export const disks = ({ members }) => table(["Name", "Health", "#Last sync", "#Last scrub"], members.map(({ name, disk }) => [
+  name, disk ? make("span", { class: diskState(disk) === "ok" ? "good" : "bad" }, diskState(disk)) : UNKNOWN,
+  ago(disk?.last_sync_age_seconds), ago(disk?.last_scrub_age_seconds),
+]));
 
 export function placement({ members }) {
   return table(["Name", "Address", "Role", "Zone", "#Level", "#Weight", "#Share", "#Hints", "#Round trip"], members.map((member) => {

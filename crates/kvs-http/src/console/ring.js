@@ -5,7 +5,7 @@ import { backupAge, shippingFacts } from "./backups.js";
 import { changes } from "./changes.js";
 import { draw, duration, facts, make, panel, update } from "./dom.js";
 import { graphs } from "./graphs.js";
-import { colour, percent, placement, resources, sample } from "./nodes.js";
+import { colour, disks, percent, placement, resources, sample } from "./nodes.js";
 import { user } from "./session.js";
 
 /** Draws the rebalance progress as a thin inner ring. */
@@ -83,7 +83,7 @@ export function show(view) {
     const { nodes } = await get("/v1/nodes");
     for (const member of ring.members) member.stats = nodes.find(({ id }) => id === member.id)?.stats;
     await sample(ring.members);
-    update(element, make("div", {}, panel("Ring", overview(ring, backups)), panel("Nodes", resources(ring)), panel("Placement", placement(ring))));
+    update(element, make("div", {}, panel("Ring", overview(ring, backups)), panel("Nodes", resources(ring)), panel("Placement", placement(ring)), panel("Disks", disks(ring))));
     await traffic.refresh();
   };
   return { refresh };

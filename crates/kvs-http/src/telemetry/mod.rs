@@ -93,17 +93,25 @@ impl Telemetry {
             return metrics.clone();
         }
         node::update(local).await;
-        let metrics = Bytes::from(
-            blocking(move || {
-                process::update();
-                let installed = METRICS.get().and_then(|it| it.as_ref().ok());
-                installed.map(PrometheusHandle::render).unwrap_or_default()
-            })
-            .await,
-        );
+        let metrics = render().await;
         *last = Some((Instant::now(), metrics.clone()));
         metrics
     }
+}
+
+/// Like [`Telemetry::scrape`], for a node whose runtime is blocked. It takes no lock that a blocked task may hold.
+pub(crate) async fn scrape_stalled(local: &dyn Node) -> Bytes {
+    node::update_stalled(local);
+    render().await
+}
+
+async fn render() -> Bytes {
+    let rendered = blocking(|| {
+        process::update();
+        let installed = METRICS.get().and_then(|it| it.as_ref().ok());
+        installed.map(PrometheusHandle::render).unwrap_or_default()
+    });
+    rendered.await.into()
 }
 
 fn install_recorder() -> Result<PrometheusHandle, BuildError> {

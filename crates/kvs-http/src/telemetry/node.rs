@@ -1,11 +1,15 @@
 //! Metrics of the node's storage engine, ring, peers and entity logs.
 
 use kvs::Kvs;
-use kvs::cluster::{DiskRoom, EngineStats, Node, PeerCounters, RingState, State, Status};
+use kvs::cluster::{
+    DiskRoom, DiskStatus, EngineStats, Node, PeerCounters, RingState, State, Status,
+};
+use kvs::env::blocking;
 use metrics::{counter, gauge};
 
 use kvs_frontend::status;
 use kvs_frontend::status::backups::BackupStatus;
+use kvs_frontend::status::disk::unless_stalled;
 
 /// Updates the metrics that are read from the node's current state.
 pub(super) async fn update(local: &dyn status::Node) {
@@ -25,14 +29,11 @@ pub(super) async fn update(local: &dyn status::Node) {
     gauge!("kvs_build_info", "version" => env!("CARGO_PKG_VERSION"),
         "engine" => node.store().engine_name())
     .set(1.0);
-    if let Some(space) = node.store().disk_room() {
-        disk(&space);
-    }
-    if let Some((used, limit)) = node.store().memory_use() {
-        gauge!("kvs_memory_backend_used_bytes").set(used as f64);
-        gauge!("kvs_memory_backend_limit_bytes").set(limit as f64);
-    }
-    engine(&node.store().engine_stats());
+    let owned = kvs.clone();
+    let read_storage = blocking(move || owned.iter().filter_map(Kvs::node).for_each(storage));
+    // During a stall, these metrics keep their last values.
+    let _ = unless_stalled(node, read_storage).await;
+    disk_health(&node.disk());
     if let Some(status) = node.status().await {
         ring(&status);
     }
@@ -49,6 +50,27 @@ pub(super) async fn update(local: &dyn status::Node) {
     for (peer, traffic) in node.traffic() {
         peer_traffic(peer.to_string(), &traffic);
     }
+}
+
+/// Updates only the metrics that report a stall.
+pub(super) fn update_stalled(local: &dyn status::Node) {
+    flag("kvs_ready", false);
+    flag("kvs_ring_safe_to_stop", false);
+    if let Some(node) = local.kvs().as_ref().and_then(Kvs::node) {
+        disk_health(&node.disk());
+    }
+}
+
+/// Updates the metrics that need the file system, or a lock that a call to the disk may hold.
+fn storage(node: &Node) {
+    if let Some(space) = node.store().disk_room() {
+        disk(&space);
+    }
+    if let Some((used, limit)) = node.store().memory_use() {
+        gauge!("kvs_memory_backend_used_bytes").set(used as f64);
+        gauge!("kvs_memory_backend_limit_bytes").set(limit as f64);
+    }
+    engine(&node.store().engine_stats());
     entities(node);
 }
 
@@ -95,6 +117,30 @@ fn disk(DiskRoom { total, free, reserve, .. }: &DiskRoom) {
     gauge!("kvs_disk_size_bytes").set(*total as f64);
     gauge!("kvs_disk_free_bytes").set(*free as f64);
     gauge!("kvs_disk_reserve_bytes").set(*reserve as f64);
+}
+
+fn disk_health(disk: &DiskStatus) {
+    flag("kvs_disk_stalled", disk.stall.is_some());
+    flag("kvs_disk_stepped_down", disk.has_stepped_down);
+    for (call, age) in
+        [("read", disk.oldest_read), ("write", disk.oldest_write), ("sync", disk.oldest_sync)]
+    {
+        gauge!("kvs_disk_oldest_call_seconds", "call" => call).set(age);
+    }
+    gauge!("kvs_disk_last_sync_age_seconds").set(disk.last_sync_age);
+    flag("kvs_disk_damaged", disk.damage.is_some());
+    gauge!("kvs_disk_damaged_buckets").set(disk.damaged_buckets as f64);
+    flag("kvs_scrub_failing", disk.scrub_error.is_some());
+    gauge!("kvs_scrub_last_success_timestamp_seconds")
+        .set(disk.scrubbed_at_ms.unwrap_or(0) as f64 / 1_000.0);
+    for (name, count) in [
+        ("kvs_disk_damage_found_total", disk.damage_found),
+        ("kvs_disk_rebuilds_total", disk.rebuilds),
+        ("kvs_scrub_passes_total", disk.scrubs),
+        ("kvs_scrub_verified_bytes_total", disk.scrubbed_bytes),
+    ] {
+        counter!(name).absolute(count);
+    }
 }
 
 /// Exports the statistics that this engine provides.

@@ -90,7 +90,8 @@ impl ConnectArgs {
         Ok(self.servers()?.open_one(REPLY_TIMEOUT).await?)
     }
 
-    fn servers(&self) -> Result<Servers> {
+    /// Returns the servers without connecting to them.
+    pub(crate) fn servers(&self) -> Result<Servers> {
         Ok(Servers::new(self.addresses()?, self.password()?, Env::system()))
     }
 }

@@ -25,7 +25,7 @@ use super::backups::BackupOptions;
 use super::cluster_keys::{self, ClusterKeys};
 use super::logging::LogFormat;
 use super::memory::Memory;
-use super::values::{Lease, Listen, redis_strings};
+use super::values::{Interval, Lease, Listen, redis_strings};
 use crate::backups::{BackupSchedule, StandbyOptions};
 use crate::builder::Builder;
 
@@ -132,6 +132,9 @@ pub(super) struct Settings {
     /// copying whole buckets [default: 8192]
     #[arg(long, env = "KVS_LOG_RETENTION", hide_env_values = true, value_name = "MIB")]
     pub(super) log_retention: Option<u32>,
+    /// Longest pause between two scrubs, which verify the checksums of this node's data; 0 disables scheduled scrubs [default: 1d]
+    #[arg(long, env = "KVS_SCRUB_INTERVAL", hide_env_values = true, value_name = "TIME")]
+    pub(super) scrub_interval: Option<Interval>,
     /// Failure domain of this node, e.g. a rack or an availability zone [default: none]
     #[arg(long, env = "KVS_ZONE", hide_env_values = true, value_name = "ZONE")]
     #[arg(default_value = "")]
@@ -416,6 +419,9 @@ impl Settings {
         node.read_lease = self.read_lease.0;
         if let Some(mib) = self.transfer_rate {
             node.transfer_rate = u64::from(mib) << 20;
+        }
+        if let Some(Interval(interval)) = self.scrub_interval {
+            node.scrub_interval = interval;
         }
         if let Some(mib) = self.log_retention {
             node.log_retention = u64::from(mib) << 20;

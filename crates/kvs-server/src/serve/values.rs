@@ -51,11 +51,8 @@ impl FromStr for Lease {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if text == "0" {
-            return Ok(Self::default());
-        }
-        let Period(lease) = text.parse()?;
-        match READ_LEASE.contains(&lease) {
+        let Interval(lease) = text.parse()?;
+        match lease.is_zero() || READ_LEASE.contains(&lease) {
             true => Ok(Self(lease)),
             false => Err(format!("{text:?} must be 0, or from 100ms to 1m")),
         }
@@ -64,7 +61,26 @@ impl FromStr for Lease {
 
 impl From<Lease> for String {
     fn from(lease: Lease) -> Self {
-        if lease.0.is_zero() { "0".to_owned() } else { Period(lease.0).to_string() }
+        Interval(lease.0).into()
+    }
+}
+
+/// The interval of a recurring task, or `0` to disable the task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(into = "String")]
+pub(crate) struct Interval(pub(crate) Duration);
+
+impl FromStr for Interval {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Ok(Self(if text == "0" { Duration::ZERO } else { text.parse::<Period>()?.0 }))
+    }
+}
+
+impl From<Interval> for String {
+    fn from(Interval(interval): Interval) -> Self {
+        if interval.is_zero() { "0".to_owned() } else { Period(interval).to_string() }
     }
 }
 

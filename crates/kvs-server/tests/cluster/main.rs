@@ -34,6 +34,8 @@ mod continuous_backup;
 mod corruption;
 mod demo;
 mod disk_full;
+#[cfg(target_os = "linux")]
+mod disk_stall;
 mod embedded;
 mod entities;
 mod events;
@@ -73,6 +75,7 @@ mod reply_memory;
 mod restore;
 mod scheduled_backups;
 mod script;
+mod scrub;
 #[cfg(feature = "search")]
 mod search;
 mod seaweedfs;

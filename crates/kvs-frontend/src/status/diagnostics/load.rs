@@ -58,10 +58,12 @@ impl Load {
 
     pub(super) fn stats(&self, kvs: &Kvs) -> NodeStats {
         let Sample { usage, cpu_percent, ops_per_second, connections } = *self.latest.lock();
-        let disk = kvs.node().and_then(|node| node.store().disk_room());
+        // The file system and the engine may block on a stalled disk.
+        let node = kvs.node().filter(|node| node.disk().stall.is_none());
+        let disk = node.and_then(|node| node.store().disk_room());
         NodeStats {
             uptime_seconds: self.started.elapsed().as_secs(),
-            data_bytes: kvs.node().and_then(data_bytes),
+            data_bytes: node.and_then(data_bytes),
             disk_total_bytes: disk.as_ref().map(|disk| disk.total),
             disk_used_bytes: disk.as_ref().map(|disk| disk.total.saturating_sub(disk.free)),
             disk_free_bytes: disk.as_ref().map(|disk| disk.free),

@@ -1,4 +1,4 @@
-//! Ring administration: status, membership and placement changes, upgrades, compaction, and the steps of a backup.
+//! Ring administration: status, membership and placement changes, upgrades, compaction, scrubs, and the steps of a backup.
 
 pub(crate) mod database;
 pub(super) mod rows;
@@ -9,6 +9,7 @@ use kvs::archive::shipping::{ShippingError, Until};
 use kvs::cluster::{Change, Layout, Node, NodeId, ProposeError, Quorum};
 use kvs_frontend::message::one_line;
 use kvs_frontend::status::backups;
+use kvs_frontend::status::disk::ScrubReport;
 use kvs_frontend::status::ring_plan::RingPlan;
 use serde_json::json;
 
@@ -218,6 +219,22 @@ async fn reset_clock(call: &mut Call, _: Request) -> CommandResult {
     Ok(())
 }
 
+/// `RING.SCRUB [STATUS|ACCEPT-LOSS]`: the same JSON as `/v1/ring/scrub` on the HTTP port.
+async fn scrub(call: &mut Call, request: Request) -> CommandResult {
+    let ([_], mut options) = args_and_options(request, "ring.scrub")?;
+    let accepts_loss = options.next_is("ACCEPT-LOSS");
+    let starts = !accepts_loss && !options.next_is("STATUS");
+    options.end()?;
+    let node = node(call)?;
+    if accepts_loss {
+        node.accept_loss().await?;
+    }
+    let disks = if starts { node.scrub().await } else { node.disks().await };
+    let report = ScrubReport::new(node, &disks);
+    call.reply.bulk(json!(report).to_string());
+    Ok(())
+}
+
 /// `RING.STATUS`: the same JSON as `GET /v1/ring` on the HTTP port.
 async fn status(call: &mut Call, _: Request) -> CommandResult {
     let status = call.server.node.ring().await;
@@ -266,6 +283,13 @@ fn audit_backup(request: &Request) -> Audit {
     }
 }
 
+fn audit_scrub(request: &Request) -> Audit {
+    match request.get(1) {
+        Some(step) if is(step, "STATUS") => Audit::Never,
+        _ => Audit::Always,
+    }
+}
+
 fn audit_restore(request: &Request) -> Audit {
     let step = request.get(1).and_then(|request| kvs::Kvs::restore_step(request));
     step.map_or(Audit::Repeated("write"), Audit::Step)
@@ -300,6 +324,9 @@ pub(crate) const COMMANDS: Group = Group {
             &[Admin, NoScript, NoMulti], &[], run!(reset_clock)),
         Command::new("RING.RESTORE", 2, "request", "Executes an encoded step of a restore that replaces the cluster's data.",
             &[Write, Admin, NoScript, NoMulti, OnlyDatabase0, TypedClient], &[], run!(restore)).audit(audit_restore),
+        Command::new("RING.SCRUB", -1, "[STATUS|ACCEPT-LOSS]",
+            "Starts a scrub on all members, reports on it, or deletes what a node without replicas can't read. Returns JSON.",
+            &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(scrub)).audit(audit_scrub),
         Command::new("RING.SNAPSHOT", -2, "TAKE|READ id cursor|KEEP id|RELEASE id",
             "Takes and reads a point-in-time snapshot for a backup.",
             &[Write, Admin, NoMulti, OnlyDatabase0, TypedClient], &[], run!(snapshot)).audit(audit_backup),

@@ -76,6 +76,16 @@ pub(crate) enum RingCommand {
     /// The ring's time never goes back automatically. Run this after you have corrected clocks that were far ahead.
     /// Keys that expired only because of the wrong time may reappear.
     ResetClock,
+    /// Verify the checksums of all members' data now, and wait for the repair of any damage
+    ///
+    /// The ring keeps serving, and the scrub continues if this command is interrupted. Exits with 1 if damage remains, or
+    /// if a member was not scrubbed.
+    Scrub {
+        /// Then delete the records that the connected node can't read, and every key of which it can't read a part; only
+        /// for a node without replicas. Run the command without this flag first, to see what would be deleted
+        #[arg(long)]
+        accept_loss: bool,
+    },
     /// DANGER: make the stopped node in --data-dir the only voter of the layout's Raft group
     ///
     /// Run this on exactly one node, and only when a majority of the voters is permanently lost, never when they are

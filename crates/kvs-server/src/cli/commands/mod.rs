@@ -26,6 +26,8 @@ mod restore;
 #[cfg(feature = "server")]
 mod ring;
 mod schema;
+#[cfg(feature = "server")]
+mod scrub;
 mod sorted;
 mod table;
 mod timeline;

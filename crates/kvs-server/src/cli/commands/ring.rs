@@ -6,6 +6,7 @@ use kvs::Database;
 use kvs::client::Connection;
 use kvs::cluster::{self, Quorum};
 use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::status::disk::MemberDisk;
 use kvs_frontend::status::ring_plan::{MemberPlan, RingPlan};
 use kvs_frontend::status::ring_status::{
     MemberRole, MemberState, MemberStatus, MovingStatus, RingStatus,
@@ -17,6 +18,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::scrub;
+use super::top::age;
 use crate::cli::args::ring::{PlaceArgs, PlanCommand, RingCommand};
 use crate::cli::connect::ConnectArgs;
 use crate::cli::target::Target;
@@ -37,6 +40,7 @@ pub(crate) async fn run(command: RingCommand, target: &Target, out: &mut Output)
         RingCommand::Cancel => cancel(&target.connect, out).await,
         RingCommand::Upgrade => upgrade(&target.connect, out).await,
         RingCommand::ResetClock => reset_clock(&target.connect, out).await,
+        RingCommand::Scrub { accept_loss } => scrub::run(&target.connect, accept_loss, out).await,
         RingCommand::RecoverVoters { majority_is_lost_for_good } => {
             recover_voters(&target.store, majority_is_lost_for_good, out).await
         }
@@ -238,9 +242,10 @@ async fn status(connect: &ConnectArgs, out: &mut Output) -> Result {
     out.plain("")?;
     let header = [
         "NAME", "ID", "ADDRESS", "ZONE", "WEIGHT", "STATE", "ROLE", "BUCKETS", "SHARE", "HINTS",
-        "VERSION",
+        "VERSION", "DISK", "SYNCED", "SCRUBBED",
     ];
-    let alignments = [Left, Left, Left, Left, Right, Left, Left, Right, Right, Right, Left];
+    let alignments =
+        [Left, Left, Left, Left, Right, Left, Left, Right, Right, Right, Left, Left, Right, Right];
     out.columns(Some(header), alignments, status.members.iter().map(row))
 }
 
@@ -289,10 +294,17 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         ("WARNING", status.warning.clone()),
         ("WARNING", status.join_warning.clone()),
     ];
-    lines.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?])).collect()
+    let disks = status.members.iter().flat_map(|member| {
+        let problems = member.disk.iter().flat_map(MemberDisk::problems);
+        problems.map(|problem| [format!("disk of {}", member.name), problem])
+    });
+    let lines = lines.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
+    lines.chain(disks).collect()
 }
 
-fn row(member: &MemberStatus) -> [String; 11] {
+fn row(member: &MemberStatus) -> [String; 14] {
+    let disk = member.disk.as_ref();
+    let ago = |seconds: Option<u64>| or_dash(seconds.map(|it| format!("{} ago", age(it))));
     let text = |text: Option<&str>| or_dash(text.filter(|text| !text.is_empty()));
     [
         text(Some(&member.name)),
@@ -309,5 +321,8 @@ fn row(member: &MemberStatus) -> [String; 11] {
             (Some(version), Some(level)) => format!("{version} (level {level})"),
             _ => text(None),
         },
+        text(disk.map(MemberDisk::label)),
+        ago(disk.map(|disk| disk.last_sync_age_seconds)),
+        ago(disk.and_then(|disk| disk.last_scrub_age_seconds)),
     ]
 }

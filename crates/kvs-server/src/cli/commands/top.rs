@@ -134,7 +134,7 @@ fn print_big_keys(big: &BigKeys, out: &mut Output) -> Result {
     out.columns(Some(header), [Right, Left, Right, Left], big.keys.iter().map(row))
 }
 
-fn age(seconds: u64) -> String {
+pub(super) fn age(seconds: u64) -> String {
     match seconds {
         0..120 => format!("{seconds}s"),
         120..7_200 => format!("{}m", seconds / 60),
