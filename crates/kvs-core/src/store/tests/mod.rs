@@ -6,3 +6,5 @@ mod faulty;
 mod group_commit;
 mod long_writes;
 mod partial_failure;
+#[cfg(all(feature = "fjall", feature = "rocksdb"))]
+mod rebuild;

@@ -131,9 +131,9 @@ async fn kinds(cluster: &Cluster) -> Vec<&'static str> {
 async fn entity_rows_have_their_own_row_kind() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.add(0, "a").await;
-    assert_eq!(kinds(&cluster).await, ["log"], "the entry is not applied yet");
+    assert_eq!(kinds(&cluster).await, ["log", "meta"], "the entry is not applied yet");
     sleep(Duration::from_secs(2)).await;
-    assert_eq!(kinds(&cluster).await, ["entity", "log"], "an idle bucket applies it");
+    assert_eq!(kinds(&cluster).await, ["entity", "log", "meta"], "an idle bucket applies it");
     let rows = cluster.logs(0).unwrap().entities().rows();
     let refused = rows.put(&Key::new("a", [0x10]), vec![1]).await.unwrap_err();
     assert!(matches!(refused, DbaError::Unsupported { .. }));

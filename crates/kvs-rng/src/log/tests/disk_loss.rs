@@ -19,7 +19,7 @@ async fn newest_is_cut_off() -> (Arc<Cluster>, [usize; 3]) {
     (cluster, replicas)
 }
 
-async fn assert_no_commit(cluster: &Cluster, nodes: &[usize]) {
+pub(super) async fn assert_no_commit(cluster: &Cluster, nodes: &[usize]) {
     for node in nodes {
         let logs = cluster.logs(*node).unwrap();
         let options = CallOptions::default().deadline(Duration::from_secs(10));
@@ -113,7 +113,7 @@ async fn idle_buckets_recover_after_a_power_loss() {
         cluster.kill(n, true);
         cluster.start(n, true).await;
         let logs = cluster.logs(n).unwrap();
-        assert_eq!(logs.buckets_in_doubt(), used.len());
+        assert_eq!(logs.buckets_in_doubt(), BUCKETS as usize);
         let _catching_up = logs.catch_up();
         until("no bucket is in doubt", async || logs.buckets_in_doubt() == 0).await;
     }
@@ -136,7 +136,7 @@ async fn an_empty_log_recovers() {
         cluster.start(*n, *n == replicas[0]).await;
     }
     let logs = cluster.logs(replicas[0]).unwrap();
-    assert_eq!(logs.buckets_in_doubt(), 1);
+    assert_eq!(logs.buckets_in_doubt(), BUCKETS as usize);
     let _catching_up = logs.catch_up();
     until("no bucket is in doubt", async || logs.buckets_in_doubt() == 0).await;
 }

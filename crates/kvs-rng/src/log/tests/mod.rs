@@ -7,6 +7,7 @@ mod checkpoint;
 mod commands;
 mod crashes;
 mod cross_bucket;
+mod damage;
 mod deferral;
 mod disk_failure;
 mod disk_loss;
