@@ -23,14 +23,15 @@ impl OutageRetry {
     /// Pauses and returns `true` if `error` may be due to a short outage of the key's bucket.
     pub(super) async fn pause(&mut self, error: &DbaError) -> bool {
         let is_outage = error.is_retryable()
-            && matches!(
-                error,
-                DbaError::Ring { .. }
-                    | DbaError::Quorum { .. }
-                    | DbaError::NotOwner { .. }
-                    | DbaError::Deadline { .. }
-                    | DbaError::Fenced
-            );
+            && (error.is_damage()
+                || matches!(
+                    error,
+                    DbaError::Ring { .. }
+                        | DbaError::Quorum { .. }
+                        | DbaError::NotOwner { .. }
+                        | DbaError::Deadline { .. }
+                        | DbaError::Fenced
+                ));
         if !is_outage {
             return false;
         }

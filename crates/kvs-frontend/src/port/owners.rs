@@ -65,14 +65,14 @@ pub fn may_retry(error: &DbaError) -> bool {
 /// Returns whether `error` has changed nothing, and may be due to a change of the owner. A conflict is, because only a
 /// transaction that runs away from the owner has one.
 pub fn should_reroute(error: &DbaError) -> bool {
-    may_retry(error)
-        && matches!(
-            error,
-            DbaError::NotOwner { .. }
-                | DbaError::Ring { .. }
-                | DbaError::Changed { .. }
-                | DbaError::Fenced
-        )
+    let is_elsewhere = matches!(
+        error,
+        DbaError::NotOwner { .. }
+            | DbaError::Ring { .. }
+            | DbaError::Changed { .. }
+            | DbaError::Fenced
+    );
+    may_retry(error) && (is_elsewhere || error.is_damage())
 }
 
 /// Converts an error that [calls for rerouting](should_reroute) into the reply that makes the sender try again.
