@@ -366,7 +366,7 @@ pub(super) const CORE: &[Layer] = &[
         "the contract, implemented over an engine",
         &[
             "shards", "batch", "limits", "memory", "error", "key", "scan", "page", "heads", "env",
-            "options", "lock", "dba", "stream", "format", "data_dir", "engine",
+            "codec", "options", "lock", "dba", "stream", "format", "data_dir", "engine",
         ],
     ),
     module(
@@ -420,7 +420,7 @@ pub(super) const CORE: &[Layer] = &[
     module(
         "internal",
         "what only the other crates of kvs use",
-        &["simulated", "shards", "key_events", "records", "entity", "file"],
+        &["simulated", "shards", "key_events", "records", "data_dir", "store", "entity", "file"],
     ),
 ];
 

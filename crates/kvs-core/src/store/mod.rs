@@ -396,10 +396,7 @@ impl Store {
             false => self.run_as(io, operation, options, write).await,
         };
         written.inspect_err(|_| self.disk.force_check())?;
-        if syncs_separately {
-            self.syncs.wait().await?;
-        }
-        if self.is_vital { Box::pin(self.disk().save_vital()).await } else { Ok(()) }
+        if syncs_separately { self.syncs.wait().await } else { Ok(()) }
     }
 
     /// Bulk-loads `writes`, which are synced independently of earlier writes.

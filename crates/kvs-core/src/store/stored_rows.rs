@@ -53,6 +53,9 @@ impl StoredRows {
 
     /// Applies `writes` atomically.
     pub async fn write(&self, writes: WriteSet) -> Result<()> {
+        if self.store.is_vital && self.store.disk().keeps_vital() && !writes.is_empty() {
+            return self.store.disk().write_vital(writes).await;
+        }
         self.store.write("write", writes, &CallOptions::default()).await
     }
 

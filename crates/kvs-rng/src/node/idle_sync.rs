@@ -22,14 +22,13 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Checks the previous run's marker, and returns a store that maintains the marker for `incarnation`. A store that
 /// syncs every write needs no marker.
 pub(super) async fn store(store: &Store, incarnation: Incarnation) -> Result<Store, DbaError> {
-    let key = [&[RowKind::Meta as u8], NAME].concat();
     let before = Incarnation(incarnation.0.saturating_sub(1));
-    if store.raw().get(key.clone()).await? == Some(value(before)) {
+    if store.raw().get(key()).await? == Some(value(before)) {
         replica::ended_synced(store).await?;
     }
     Ok(match store.is_durable() {
         true => store.clone(),
-        false => store.with_synced_mark(key, value(incarnation)),
+        false => store.with_synced_mark(key(), value(incarnation)),
     })
 }
 
@@ -41,6 +40,10 @@ pub(super) async fn mark(store: Store) {
             tracing::debug!(%error, "could not write the idle sync marker");
         }
     }
+}
+
+pub(super) fn key() -> Vec<u8> {
+    [&[RowKind::Meta as u8], NAME].concat()
 }
 
 fn value(incarnation: Incarnation) -> Vec<u8> {

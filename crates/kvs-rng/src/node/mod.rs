@@ -159,7 +159,11 @@ impl Node {
         let mut is_rebuilt = false;
         loop {
             match start::start(store, config.clone()).await {
-                Err(_) if !is_rebuilt && disk::startup::rebuild(store).await? => is_rebuilt = true,
+                Err(NodeError::Store(_) | NodeError::Entering(_) | NodeError::Consensus(_))
+                    if !is_rebuilt && disk::startup::rebuild(store).await? =>
+                {
+                    is_rebuilt = true
+                }
                 started => return started,
             }
         }

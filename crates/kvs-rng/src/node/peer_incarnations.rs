@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use kvs_core::engine::WriteSet;
@@ -41,6 +42,9 @@ pub(super) struct PeerIncarnations {
     /// Writes through this handle are synced.
     raw: StoredRows,
     known: Mutex<BTreeMap<NodeId, Known>>,
+    /// Serializes announcements. A handshake doesn't take it, so it doesn't wait for the disk.
+    announcing: Mutex<()>,
+    is_closed: AtomicBool,
 }
 
 /// The known incarnations of one peer.
@@ -60,7 +64,14 @@ impl PeerIncarnations {
             Some(bytes) => decode(&bytes)?,
             None => BTreeMap::new(),
         };
-        Ok(Arc::new(Self { replica: replica.clone(), raw, known: Mutex::new(known) }))
+        let (known, announcing, is_closed) =
+            (Mutex::new(known), Mutex::default(), AtomicBool::new(false));
+        Ok(Arc::new(Self { replica: replica.clone(), raw, known, announcing, is_closed }))
+    }
+
+    /// Ignores refusals from now on. If the node starts again in this process, peers rightly refuse this run's last connections.
+    pub(super) fn close(&self) {
+        self.is_closed.store(true, Ordering::Release);
     }
 
     /// Records a peer's announcement. Fails with the reason if the peer's directory is a stale copy.
@@ -69,6 +80,7 @@ impl PeerIncarnations {
         node: NodeId,
         own: &OwnIncarnations,
     ) -> Result<(), String> {
+        let _announcing = self.announcing.lock().await;
         let mut known = self.known.lock().await;
         let mut peer_state = known.get(&node).copied().unwrap_or_default();
         if let Some(forgotten) = peer_state.announced.filter(|announced| !own.includes(*announced))
@@ -84,9 +96,11 @@ impl PeerIncarnations {
         }
         peer_state.announced = own.newest();
         insert_bounded(&mut known, node, peer_state);
+        let encoded = encode(&known);
+        drop(known);
         let written = async {
             let mut writes = WriteSet::default();
-            writes.stored(&key(), Some(&encode(&known)?));
+            writes.stored(&key(), Some(&encoded?));
             self.raw.write(writes).await
         };
         // This is only a safeguard, so a full disk must not cut off the peer.
@@ -135,7 +149,7 @@ impl Door for PeerIncarnations {
     }
 
     async fn turned_away(&self, refusal: &Refusal) {
-        if refusal.cause == Cause::OldFolder {
+        if refusal.cause == Cause::OldFolder && !self.is_closed.load(Ordering::Acquire) {
             self.found_old(&refusal.reason).await;
         }
     }

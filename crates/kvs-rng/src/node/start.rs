@@ -64,11 +64,12 @@ use crate::version::{AHEAD_MAX, HybridClock, VersionVector};
 
 /// Closes the transport and the logs on drop. The request handlers hold the transport, so reference counting alone
 /// would never close it.
-pub(super) struct CloseOnDrop(Transport, OnceLock<Logs>);
+pub(super) struct CloseOnDrop(Transport, OnceLock<Logs>, Arc<PeerIncarnations>);
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         self.0.close();
+        self.2.close();
         if let Some(logs) = self.1.get() {
             logs.close();
         }
@@ -104,6 +105,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         Replica::open(store, id, hybrid.clone(), config.boot_id.clone(), store.is_durable())
             .await?;
 
+    let hints = Hints::open(store).await?;
     let incarnations = PeerIncarnations::open(store, &replica).await?;
 
     let version = config.version.clone();
@@ -122,7 +124,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         dispatcher.clone(),
     )
     .await?;
-    let closing = CloseOnDrop(transport.clone(), OnceLock::new());
+    let closing = CloseOnDrop(transport.clone(), OnceLock::new(), incarnations.clone());
     let address = advertised(&config, transport.local_address());
     // Check before gossip starts, so that a copy can't displace the running node.
     join::check_moved(&transport, stored_layout.as_ref(), id, address).await?;
@@ -175,7 +177,6 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         background.push(Background::run(finding));
     }
     let peers = Arc::new(Replicas { client: client.clone(), layouts: layouts.clone() });
-    let hints = Hints::open(store).await?;
     let coordinator = Coordinator::new(
         id,
         replica.clone(),

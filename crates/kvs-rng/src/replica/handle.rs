@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_core::engine::WriteSet;
+use kvs_core::internal::disk::Loss;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Key, Order, Store};
 use kvs_macros::SendSync;
@@ -76,8 +77,9 @@ impl Replica {
         let vital = store.vital().raw();
         let mut writes = WriteSet::default();
         let dots = Dots::open(node, vital.clone(), &mut writes).await?;
-        let loss = store.disk().loss();
-        let start = Start::open(node, vital.clone(), boot_id, durable, loss, &mut writes).await?;
+        let has_lost = store.disk().loss() != Loss::None;
+        let start =
+            Start::open(node, vital.clone(), boot_id, durable, has_lost, &mut writes).await?;
         vital.write(writes).await?;
         let joining = Joining::open(vital).await?;
         // The running marker now records the loss.

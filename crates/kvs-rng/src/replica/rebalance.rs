@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
-use kvs_core::{Result, RowKind};
+use kvs_core::{Order, Result, RowKind};
 use parking_lot::Mutex;
 
 use super::error::ReplicaError;
@@ -81,7 +81,7 @@ impl Replica {
         let (mut start, end) = rows::everything();
         loop {
             let range = (start, end.clone());
-            let found = self.inner().store.disk().remains(range, 1).await?;
+            let found = self.inner().store.disk().remains(range, Order::Ascending, 1).await?;
             let Some(bucket) = found.first().and_then(|row| rows::bucket_of(&row.key)) else {
                 return Ok(held);
             };

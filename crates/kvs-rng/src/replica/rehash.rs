@@ -54,7 +54,7 @@ impl Replica {
         let (disk, lost) = (store.disk(), store.disk().damage().lost);
         disk.erase(&Spans::of_kinds(&[RowKind::Digest])).await?;
         loop {
-            let first = disk.remains(rest.clone(), 1).await?;
+            let first = disk.remains(rest.clone(), Order::Ascending, 1).await?;
             let Some(bucket) = first.first().and_then(|row| rows::bucket_of(&row.key)) else {
                 return Ok(());
             };

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use kvs_core::engine::WriteSet;
-use kvs_core::internal::disk::Loss;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, RowKind, Store};
 use parking_lot::Mutex;
@@ -143,20 +142,18 @@ pub(super) struct Start {
 }
 
 impl Start {
-    /// Reads the previous run's marker, and adds the new one to `writes`. `loss` is what the store found missing.
+    /// Reads the previous run's marker, and adds the new one to `writes`. `has_lost` says whether the store has found
+    /// signs of lost writes.
     pub(super) async fn open(
         node: NodeId,
         raw: StoredRows,
         boot_id: Option<String>,
         durable: bool,
-        loss: Loss,
+        has_lost: bool,
         writes: &mut WriteSet,
     ) -> Result<Self> {
         let found = raw.get(key()).await?.map(|bytes| RunningMarker::decode(&bytes)).transpose()?;
         let found = found.as_ref();
-        // If only the process has crashed, the synced position is exact, and a durable node has acknowledged nothing after it.
-        let is_exact = found.is_some_and(|it| it.durable && !it.has_rebooted(boot_id.as_deref()));
-        let has_lost = loss > Loss::Torn || loss == Loss::Torn && !is_exact;
         let recovering =
             has_lost || found.is_some_and(|found| found.may_have_lost(boot_id.as_deref()));
         let catching_up =

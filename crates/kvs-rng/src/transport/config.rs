@@ -15,7 +15,7 @@ use crate::scheduling::SchedulingDelay;
 
 /// The protocol version of this release.
 pub const PROTOCOL: u16 = 8;
-/// The protocol version of the previous release. A node refuses older peers.
+/// The protocol version of 0.1.1. A node refuses older peers.
 pub(crate) const PROTOCOL_MIN: u16 = 7;
 
 /// The configuration of a [`Transport`](super::Transport).

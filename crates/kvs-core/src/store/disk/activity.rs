@@ -58,7 +58,7 @@ impl fmt::Display for Stall {
 }
 
 pub(super) struct Activity {
-    clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<dyn Clock>,
     reads: Calls,
     writes: Calls,
     syncs: Calls,

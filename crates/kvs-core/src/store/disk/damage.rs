@@ -171,12 +171,12 @@ impl Disk<'_> {
     }
 
     /// Returns the first rows of `range`, even if some of it is lost.
-    pub async fn remains(self, range: Range, rows: usize) -> Result<Vec<StoredRow>> {
+    pub async fn remains(self, range: Range, order: Order, rows: usize) -> Result<Vec<StoredRow>> {
         self.run("scan", move |monitor| {
             let mut page = StoredPage::new(rows, PAGE_BYTES);
             let scanned = monitor.call(Io::Read, Wait::Allowed, |engine| {
                 let visit = &mut |key: &[u8], value: &[u8]| page.visit(key, value);
-                engine.scan_once(&range, Order::Ascending, Wait::Allowed, visit)
+                engine.scan_once(&range, order, Wait::Allowed, visit)
             });
             scanned.map(|()| page.rows).map_err(|error| monitor.damages.found(error, None))
         })
@@ -188,7 +188,7 @@ impl Disk<'_> {
         let rows = self.store.admitted().raw();
         for mut range in spans.iter() {
             loop {
-                let page = self.remains(range.clone(), PAGE_ROWS).await?;
+                let page = self.remains(range.clone(), Order::Ascending, PAGE_ROWS).await?;
                 let Some(last) = page.last() else { break };
                 range.0 = std::ops::Bound::Excluded(last.key.clone());
                 let mut deletes = WriteSet::default();

@@ -152,6 +152,8 @@ impl Monitor {
             let mut filling = self.spare.filling.lock();
             let Filling { engine: spare, walk } = filling.as_mut().ok_or_else(abandoned)?;
             let Some(rows) = walk.next(self, engine)? else {
+                // The switch also blocks reads, and then has little left to flush.
+                spare.flush()?;
                 return Ok(Some(walk.unreadable.clone()));
             };
             let mut writes = WriteSet::default();

@@ -11,7 +11,7 @@ use crate::engine::{Engine, EngineResult, Io, Verifier, Wait};
 use crate::error::Result;
 use crate::format::stored_key::RowKind;
 
-/// One pass over a store. Drop it before the store is rebuilt.
+/// One pass over a store. Don't continue it after a rebuild.
 pub struct Scrub<'a> {
     disk: Disk<'a>,
     pass: Arc<Mutex<Pass>>,
@@ -82,7 +82,7 @@ impl Pass {
                 readable.add(&range);
             }
         }
-        let has_recovered = self.was_damaged && !self.has_damaged_file && !self.walk.has_failed;
+        let has_recovered = self.was_damaged && !self.has_damaged_file;
         monitor.damages.update(|report| {
             report.unreadable = std::mem::take(&mut report.unreadable).without(&readable);
             if has_recovered && report.unreadable.is_empty() && !report.blocks_writes {

@@ -7,6 +7,8 @@
 //! file   = version 0x01, frame, frame, …
 //! frame  = length of the body (u32, big endian), XXH3-64 of the body (big endian), body
 //! body   = postcard list of: stored key, and the value or nothing for a deleted row
+//!
+//! Meta "store/vital"  → the number of vital writes (u64, big endian), which shows whether the file lags behind the engine
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +16,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::OnceLock;
 
+use futures_core::future::BoxFuture;
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -24,11 +27,14 @@ use crate::codec::Bytes;
 use crate::data_dir::repair;
 use crate::data_dir::sync_position::Loss;
 use crate::engine::{Engine, EngineError, EngineResult, Io, Visit, Wait, WriteSet};
+use crate::env::uncancelled;
 use crate::error::Result;
+use crate::options::CallOptions;
 use crate::scan::{Order, Range};
 use crate::store::Store;
 
 const OPERATION: &str = "copying the node's own state";
+const COUNT_KEY: &[u8] = b"\x04store/vital";
 const VERSION: u8 = 1;
 /// The file is written from scratch once it is twice as large as its rows, plus this much.
 const SLACK_BYTES: usize = 64 << 10;
@@ -54,6 +60,17 @@ impl VitalCopy {
         Ok(store)
     }
 
+    /// Leaves out a row that isn't written through a vital handle, and so may be outdated.
+    pub fn remove(&mut self, key: &[u8]) {
+        self.0.remove(key);
+    }
+
+    /// Returns how many more vital writes the engine of `store` has than this copy, or `None` if it has fewer or can't tell.
+    pub async fn lag(&self, store: &Store) -> Option<u64> {
+        let stored = store.raw().get(COUNT_KEY.to_vec()).await.ok()?;
+        count(stored.as_ref()).checked_sub(count(self.0.get(COUNT_KEY)))
+    }
+
     fn decode(file: &[u8]) -> Option<Self> {
         let (mut frames, mut rows) = (file.strip_prefix(&[VERSION])?, Rows::new());
         loop {
@@ -70,6 +87,10 @@ impl VitalCopy {
             frames = rest;
         }
     }
+}
+
+fn count(row: Option<&Vec<u8>>) -> u64 {
+    row.and_then(|row| row.first_chunk()).map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
 fn set(rows: &mut Rows, key: Vec<u8>, value: Option<Vec<u8>>) {
@@ -106,6 +127,8 @@ pub(super) struct VitalRows {
     spans: OnceLock<Spans>,
     /// The rows, and the keys that have changed since they were saved.
     rows: Mutex<(Rows, BTreeSet<Vec<u8>>)>,
+    /// Held from a vital write until it is saved, so that the file lacks at most one.
+    writing: tokio::sync::Mutex<()>,
     /// The size of the file, if it is known to be valid. The lock serializes writes to it.
     file_bytes: Mutex<Option<usize>>,
 }
@@ -256,12 +279,20 @@ impl Disk<'_> {
         self.monitor.vital.spans.get().is_some()
     }
 
-    /// Saves the changes to the vital rows in their file.
-    pub(in crate::store) async fn save_vital(self) -> Result<()> {
-        if !self.keeps_vital() {
-            return Ok(());
-        }
-        self.run(OPERATION, |monitor| monitor.vital.save(monitor)).await
+    /// Writes vital rows to the engine, and then to their file.
+    pub(in crate::store) fn write_vital(
+        self,
+        mut writes: WriteSet,
+    ) -> BoxFuture<'static, Result<()>> {
+        let store = self.store.clone();
+        Box::pin(uncancelled(async move {
+            let vital = &store.engine.vital;
+            let _writing = vital.writing.lock().await;
+            let next = count(vital.rows.lock().0.get(COUNT_KEY)) + 1;
+            writes.stored(COUNT_KEY, Some(&next.to_be_bytes()));
+            store.apply("write", writes, true, &CallOptions::default()).await?;
+            store.disk().run(OPERATION, |monitor| monitor.vital.save(monitor)).await
+        }))
     }
 }
 

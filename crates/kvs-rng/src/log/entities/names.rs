@@ -184,7 +184,10 @@ impl Driver {
     async fn trusted_contents(&self, id: Bucket, layout: &Layout) -> Result<LogContents> {
         let is_ours = layout.replica_sets(id).0.nodes.contains(&self.id);
         match is_ours && !self.buckets.doubts.is_in_doubt(id) {
-            true => self.contents_of(id).await,
+            true => match self.participation.unless_stalled(self.contents_of(id)).await {
+                Err(error) if error.is_retryable() => Ok(LogContents::Unknown),
+                contents => contents,
+            },
             false => Ok(LogContents::Unknown),
         }
     }

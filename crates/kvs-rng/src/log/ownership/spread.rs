@@ -23,12 +23,12 @@ use super::take_over::COOLDOWN;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;
-use crate::log::Logs;
 use crate::log::bucket::{BucketLog, Role};
 use crate::log::core::Event;
 use crate::log::disk::rows;
 use crate::log::driver::Driver;
-use crate::log::recovery::ACTIVATE_MAX;
+use crate::log::recovery::{ACTIVATE_MAX, LogContents};
+use crate::log::{Logs, USED};
 
 /// How often the owners are checked.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -163,18 +163,23 @@ impl Driver {
                     due.entry(to).or_default().push(bucket);
                 }
             }
-            if !due.is_empty() {
-                let buckets: usize = due.values().map(Vec::len).sum();
-                tracing::info!(node = %self.id, buckets, "handing buckets over to their preferred owners");
-            }
+            let mut tried = 0;
             for (to, buckets) in due {
                 for batch in buckets.chunks(ACTIVATE_MAX) {
+                    // A replica with damaged rows keeps up with the log, but would decline the bucket.
+                    let ids = Vec::from_iter(batch.iter().map(|it| it.id));
+                    let mut intact = BTreeMap::from_iter(self.ask_contents(to, &ids, USED).await);
+                    intact.retain(|_, contents| *contents != LogContents::Unknown);
+                    let batch = batch.iter().filter(|it| intact.contains_key(&it.id));
                     // Earlier batches took time. A bucket that has to wait now keeps its schedule.
-                    let batch: Vec<_> =
-                        batch.iter().filter(|it| self.can_hand_over(it, to)).collect();
+                    let batch: Vec<_> = batch.filter(|it| self.can_hand_over(it, to)).collect();
                     batch.iter().for_each(|it| schedules.entry(it.id).or_default().begin());
+                    tried += batch.len();
                     self.hand_over(batch, to).await;
                 }
+            }
+            if tried > 0 {
+                tracing::info!(node = %self.id, buckets = tried, "offered buckets to their preferred owners");
             }
         }
     }

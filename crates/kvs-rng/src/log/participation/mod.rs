@@ -14,6 +14,7 @@ mod read_only;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_core::Result;
+use tokio::sync::Notify;
 
 use crate::bucket_store::WriteFreeze;
 use crate::log::core::Event;
@@ -36,6 +37,7 @@ pub(crate) struct Participation {
     is_closed: AtomicBool,
     is_isolated: AtomicBool,
     is_stalled: AtomicBool,
+    stalled: Notify,
     pub(crate) clock: ClockGate,
     pub(crate) failing: DiskFailure,
     /// Blocks all buckets while it is active.
@@ -52,6 +54,7 @@ impl Participation {
             is_closed,
             is_isolated: AtomicBool::new(false),
             is_stalled: AtomicBool::new(false),
+            stalled: Notify::new(),
             clock: ClockGate::default(),
             failing: DiskFailure::default(),
             freeze: WriteFreeze::default(),
@@ -79,6 +82,20 @@ impl Participation {
             Err(error::unavailable(STALLED))
         } else {
             Ok(())
+        }
+    }
+
+    /// Awaits `work` that needs the disk, and abandons it if this node steps down.
+    pub(crate) async fn unless_stalled<T>(
+        &self,
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let stalled = self.stalled.notified();
+        self.check_stall()?;
+        tokio::select! {
+            biased;
+            done = work => done,
+            () = stalled => Err(error::unavailable(STALLED)),
         }
     }
 
@@ -126,6 +143,7 @@ impl Logs {
         driver.participation.is_stalled.store(is_stalled, Ordering::Relaxed);
         let buckets = driver.buckets.all();
         if is_stalled {
+            driver.participation.stalled.notify_waiters();
             driver.report_disk_failure(buckets.iter().map(|bucket| &**bucket));
             driver.batch(|| buckets.iter().for_each(|bucket| driver.step(bucket, Event::StepDown)));
         }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use kvs_core::engine::WriteSet;
 use kvs_core::internal::disk::Spans;
-use kvs_core::{Order, Range, Result, Store};
+use kvs_core::{DbaError, Order, Range, Result, Store};
 
 use crate::hash::Bucket;
 use crate::layout::Layout;
@@ -94,8 +94,12 @@ impl Driver {
             return bucket.lock().core.log().tail();
         }
         let floor = format::head(&self.rows, id).await.ok().flatten().unwrap_or_default().floor;
-        let last =
-            self.rows.scan(format::entries_after(id, floor.seq), Order::Descending, 1, 1).await;
+        let last = self
+            .quarantine
+            .store
+            .disk()
+            .remains(format::entries_after(id, floor.seq), Order::Descending, 1)
+            .await;
         let last = last
             .ok()
             .and_then(|mut rows| format::decode("entry of a log", &rows.pop()?.value).ok());
@@ -123,6 +127,11 @@ impl Logs {
     /// Returns whether this node's copy of a bucket is known to be damaged.
     pub(crate) fn is_damaged(&self, id: Bucket) -> bool {
         self.driver.quarantine.is_damaged(id)
+    }
+
+    /// Fails if a bucket is out of service on this node. Its rows may be readable, but wrong.
+    pub(crate) fn check_in_service(&self, id: Bucket) -> Result<()> {
+        self.driver.quarantine.check(id)
     }
 
     /// Describes a log that is out of service on this node, if there is one.
@@ -156,9 +165,13 @@ impl Logs {
         let (contents, epochs) = (contents(buckets.iter().copied()), &driver.writer.epochs);
         disk.mark_lost(&contents).await?;
         disk.erase(&contents).await?;
-        let (mut heads, lost) = (WriteSet::default(), epochs.lost().await?);
+        let mut heads = WriteSet::default();
         for id in buckets {
-            let old = format::head(&driver.rows, *id).await?.unwrap_or_default();
+            let old = match format::head(&driver.rows, *id).await {
+                Err(DbaError::Decode { .. }) => epochs.lose_promises().await.map(|()| None),
+                read => read,
+            };
+            let (old, lost) = (old?.unwrap_or_default(), epochs.lost().await?);
             let counter = old.promised.counter.max(lost).saturating_add(1);
             let promised =
                 Epoch { counter, node: driver.id, incarnation: driver.buckets.incarnation };

@@ -57,7 +57,7 @@ impl Driver {
         replies
     }
 
-    /// Handles such a request. If `is_sure`, buckets that are in doubt are reported as `Unknown`.
+    /// Handles such a request. If `is_sure`, buckets that are in doubt or damaged are reported as `Unknown`.
     pub(crate) async fn handle_holds(&self, body: &[u8], is_sure: bool) -> Result<Vec<u8>> {
         let buckets = decode(body, HOLDS_MAX)?;
         if self.participation.is_closed()
@@ -72,7 +72,8 @@ impl Driver {
             let is_ours = layout.as_ref().is_some_and(|layout| {
                 id.0 < layout.hashing().buckets() && layout.replicas(id).contains(&self.id)
             });
-            let counts = is_ours && !(is_sure && self.buckets.doubts.is_in_doubt(id));
+            let is_unsure = self.buckets.doubts.is_in_doubt(id) || self.quarantine.is_damaged(id);
+            let counts = is_ours && !(is_sure && is_unsure);
             // A take-over may count on a promise that the caller has lost.
             let is_trying = self.buckets.get(id).is_some_and(|it| it.now().role == Role::Trying);
             contents.push(

@@ -114,7 +114,7 @@ impl Logs {
     #[boxed]
     async fn send(&self, to: NodeId, request: &Request) -> Result<Vec<u8>> {
         if to == self.driver.id {
-            return self.serve(request).await;
+            return self.driver.participation.unless_stalled(self.serve(request)).await;
         }
         let (body, method) =
             (self.driver.stamps.attach(format::encode(WHAT, request)?), request.method());

@@ -239,8 +239,9 @@ impl Round {
             Wanted { bucket, after: self.offsets.get(bucket), upto }
         });
         let (wanted, until_ms) = (Vec::from_iter(wanted), self.until_ms);
-        let reply = match node == self.logs.driver.id {
-            true => self.logs.driver.fetch(&wanted, until_ms).await,
+        let driver = &self.logs.driver;
+        let reply = match node == driver.id {
+            true => driver.participation.unless_stalled(driver.fetch(&wanted, until_ms)).await,
             false => self.logs.call_node(node, &Request::Fetch { until_ms, wanted }).await,
         };
         let Some(reply) = reply.ok().filter(|reply| !reply.is_empty()) else {

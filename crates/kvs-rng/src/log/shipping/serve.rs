@@ -96,7 +96,10 @@ impl Driver {
         for &bucket in buckets.iter().filter(|it| it.0 < layout.hashing().buckets()) {
             if layout.is_holder(bucket, self.id) && layout.moved(bucket) <= Some(version) {
                 consume_budget().await;
-                let log = self.bucket_in(&layout, bucket).await?;
+                let log = match self.bucket_in(&layout, bucket).await {
+                    Err(_) if self.quarantine.is_damaged(bucket) => continue,
+                    log => log?,
+                };
                 let mut state = log.lock();
                 self.update_hold(&log, &mut state);
                 let stored = state.core.log();
@@ -158,6 +161,7 @@ impl Driver {
         bucket: Bucket,
         seq: u64,
     ) -> Result<(Vec<Entry<Writes>>, Offset)> {
+        self.quarantine.check(bucket)?;
         let commit = if let Some(log) = self.buckets.get(bucket) {
             let (commit, issued) = {
                 let state = log.lock();

@@ -32,6 +32,9 @@ impl Snapshots {
 
     pub(super) async fn serve(&self, request: Request) -> Result<Vec<u8>, Fault> {
         let part = |id| self.registry.renew(id).map_err(refused);
+        if let Request::Tail { bucket, .. } | Request::Entities { bucket, .. } = request {
+            self.logs.check_in_service(bucket).map_err(refused)?;
+        }
         match request {
             Request::Probe { layout } => encode(&self.check(layout).map(drop).map_err(refused)?),
             Request::Pause { id, layout } => {

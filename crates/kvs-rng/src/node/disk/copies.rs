@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// A node's copies of some buckets. Version 1.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Copies {
-    /// Whether anything on the node's disk is damaged.
+    /// Whether the node has any damage, or is recovering.
     has_damage: bool,
     /// The undamaged logs.
     logs: BTreeMap<Bucket, Tail>,
@@ -55,7 +55,7 @@ pub(super) struct Survey {
     pub(super) without_copy: Buckets,
     /// The nodes whose answers are needed.
     pub(super) awaited: BTreeSet<NodeId>,
-    /// Whether all replicas have answered, and none has any damage.
+    /// Whether all other members have answered, and none is damaged or recovering.
     pub(super) are_others_intact: bool,
 }
 
@@ -66,7 +66,8 @@ impl DiskSupervisor {
         let layout =
             self.layouts.current().filter(|_| self.logs.take_part() && !replica.is_stalled());
         let layout = layout.ok_or_else(|| not_ready("this node serves no data"))?;
-        let mut copies = Copies { has_damage: self.is_damaged(), ..Copies::default() };
+        let mut copies =
+            Copies { has_damage: self.is_damaged() || self.is_recovering(), ..Copies::default() };
         for &bucket in buckets.iter().filter(|it| layout.replicas(**it).contains(&self.id)) {
             // This read may be the one that finds damage.
             let tail = self.logs.readable_tail(bucket).await;
@@ -79,7 +80,8 @@ impl DiskSupervisor {
 
     async fn copies_at(&self, member: &Member, buckets: Vec<Bucket>) -> Option<(NodeId, Copies)> {
         let mut all = Copies::default();
-        for buckets in buckets.chunks(BUCKETS_MAX) {
+        // A node that shares none of the buckets still says whether it has damage.
+        for buckets in buckets.chunks(BUCKETS_MAX).chain(buckets.is_empty().then_some(&[][..])) {
             let some: Copies =
                 self.ask(member, &Request::Copies(buckets.to_vec()), TIMEOUT).await.ok()?;
             all.has_damage |= some.has_damage;

@@ -23,7 +23,7 @@ use crate::layout::Layout;
 use crate::log::Logs;
 use crate::node::Node;
 use crate::peers::Layouts;
-use crate::replica::Replica;
+use crate::replica::{Condition, Replica};
 
 /// How often the node checks for damage, and how often a repair that has to wait asks again.
 const PERIOD: Duration = Duration::from_millis(250);
@@ -32,6 +32,15 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const REBUILD_PAUSE_TIMES: u32 = 2;
 /// The pause between attempts to switch to the new engine.
 pub(super) const INSTALL_PAUSE: Duration = Duration::from_secs(1);
+
+/// The steps in which a repair makes progress. Any other report is an obstacle.
+const COPYING: &str = "the node is copying what is readable into a new store";
+const RESETTING: &str = "the node is fetching the damaged buckets from other replicas";
+
+/// Returns whether a repair that has reported this step is waiting for something, or has failed.
+pub(super) fn is_obstacle(step: &str) -> bool {
+    ![COPYING, RESETTING].contains(&step)
+}
 
 /// Returns the rows that a rebuild leaves out. Without space for a second copy of the data, it is all fetched from other replicas.
 pub(super) fn skipped(store: &Store) -> Spans {
@@ -110,14 +119,17 @@ impl DiskSupervisor {
         self.store.disk().is_damaged() || self.logs.closed_log().is_some()
     }
 
-    /// Returns this node's damaged buckets, or `all` of them.
-    pub(super) fn damaged(&self, layout: &Layout, all: bool) -> Buckets {
+    pub(super) fn is_recovering(&self) -> bool {
+        self.logs.buckets_in_doubt() > 0
+            || self.coordinator.replica().condition() == Condition::Recovering
+    }
+
+    /// Returns this node's damaged buckets.
+    pub(super) fn damaged(&self, layout: &Layout) -> Buckets {
         let ours = || layout.buckets().filter(|bucket| layout.is_holder(*bucket, self.id));
         Buckets {
-            logs: ours().filter(|it| all || self.logs.is_damaged(*it)).collect(),
-            records: ours()
-                .filter(|it| all || self.coordinator.replica().is_damaged(*it))
-                .collect(),
+            logs: ours().filter(|it| self.logs.is_damaged(*it)).collect(),
+            records: ours().filter(|it| self.coordinator.replica().is_damaged(*it)).collect(),
         }
     }
 
@@ -134,17 +146,25 @@ impl DiskSupervisor {
         skipped: &Spans,
         may: impl Fn() -> F,
     ) -> Result<()> {
-        self.report("the node is copying what is readable into a new store".to_owned());
+        self.report(COPYING.to_owned());
         let rebuilt = async {
+            let began = Instant::now();
             let rebuild = self.store.disk().rebuild(skipped).await?;
-            while may().await {
-                if rebuild.try_install().await? {
+            // A brief outage of a peer shouldn't waste a long copy.
+            let until = Instant::now() + began.elapsed();
+            loop {
+                if !may().await {
+                    if Instant::now() >= until {
+                        break;
+                    }
+                } else if rebuild.try_install().await? {
                     self.state.lock().rebuilds += 1;
                     break;
+                } else {
+                    self.report(
+                        "the repair is waiting for a backup or a compaction to finish".to_owned(),
+                    );
                 }
-                self.report(
-                    "the repair is waiting for a backup or a compaction to finish".to_owned(),
-                );
                 sleep(INSTALL_PAUSE).await;
             }
             Ok(())
@@ -155,8 +175,10 @@ impl DiskSupervisor {
     async fn drop_unneeded(&self) -> Result<()> {
         let _unchanged = self.layouts.unchanged().await;
         let Some(layout) = self.layouts.current() else { return Ok(()) };
+        let lost = self.store.disk().damage().lost;
+        let has_lost_hints = Spans::of_kinds(&[RowKind::Hint]).iter().any(|it| lost.overlaps(&it));
         drop_unneeded(&self.store, Some(&self.logs), &layout, self.id).await?;
-        self.coordinator.hints().recount().await
+        if has_lost_hints { self.coordinator.hints().recount().await } else { Ok(()) }
     }
 
     /// Returns whether a `survey` has covered all its buckets. If not, it reports what is missing.
@@ -171,8 +193,8 @@ impl DiskSupervisor {
             ));
         } else if let Some(bucket) = survey.without_copy.all().first() {
             self.report(format!(
-                "the repair is waiting for an intact and current copy of bucket {bucket}; if all its replicas are damaged, \
-                 restore a backup into a new cluster"
+                "the repair is waiting for an intact and current copy of bucket {bucket}; if none appears, replace this node to \
+                 continue with the other copies, or restore a backup if they are all damaged"
             ));
         }
         awaited.is_empty() && survey.without_copy.all().is_empty()
@@ -181,7 +203,8 @@ impl DiskSupervisor {
     /// Returns whether other replicas can make up for all that a rebuild leaves out.
     async fn may_rebuild(&self, skips_data: bool) -> bool {
         let Some(layout) = self.layouts.current() else { return false };
-        let survey = self.survey(&layout, &self.damaged(&layout, skips_data)).await;
+        let survey = self.survey(&layout, &self.damaged(&layout)).await;
+        // Every acknowledged write is then on another node, and the resets wait for it.
         if skips_data && !survey.are_others_intact {
             self.report("the repair needs disk space for a second copy of the data, or all other nodes up and intact".to_owned());
             return false;
@@ -222,17 +245,21 @@ impl Repair<'_> {
         }
         self.without_copy.clear();
         node.logs.serve_despite_damage(BTreeSet::new());
-        disk.remove_damaged_files().await?;
         if node.state.lock().repair.take().is_some() {
             tracing::info!(node = %node.id, "this node's store has no damage any more");
         }
+        // Keep the old files until the data has arrived, unless it needs their space.
+        if node.is_recovering() && node.store.disk_room().is_none_or(|it| it.free > it.total / 2) {
+            return Ok(false);
+        }
+        disk.remove_damaged_files().await?;
         Ok(true)
     }
 
     /// Has other replicas take over the damaged logs, which also gives them any entries that only this node has.
     async fn hand_over(&mut self, layout: &Layout) {
         let node = self.node;
-        let damaged = Buckets { records: BTreeSet::new(), ..node.damaged(layout, false) };
+        let damaged = Buckets { records: BTreeSet::new(), ..node.damaged(layout) };
         let is_wanted = |it: &Bucket| node.logs.is_owner(*it) || self.without_copy.contains(it);
         for other in layout.members().keys().filter(|it| **it != node.id && node.logs.is_up(**it)) {
             let shared =
@@ -250,8 +277,10 @@ impl Repair<'_> {
         let node = self.node;
         node.drop_unneeded().await?;
         let Some(layout) = node.layouts.current() else { return Ok(()) };
-        let survey = node.survey(&layout, &node.damaged(&layout, false)).await;
-        node.is_covered(&layout, &survey);
+        let survey = node.survey(&layout, &node.damaged(&layout)).await;
+        if node.is_covered(&layout, &survey) {
+            node.report(RESETTING.to_owned());
+        }
         let Buckets { mut logs, records } = survey.covered;
         // A bucket that was taken out of service may have moved away since.
         logs.extend(
@@ -262,7 +291,7 @@ impl Repair<'_> {
         if logs.is_empty() && records.is_empty() {
             return Ok(());
         }
-        tracing::warn!(node = %node.id, logs = logs.len(), records = records.len(), "fetching damaged buckets from other replicas");
+        tracing::info!(node = %node.id, logs = logs.len(), records = records.len(), "resetting damaged buckets");
         node.logs.reset(&logs).await?;
         node.coordinator.replica().reset(&records, &layout).await
     }
@@ -314,7 +343,7 @@ impl DiskSupervisor {
             ));
         }
         self.drop_unneeded().await?;
-        let Buckets { logs, records } = self.damaged(&layout, false);
+        let Buckets { logs, records } = self.damaged(&layout);
         for unreadable in self.status().unreadable {
             tracing::warn!(node = %self.id, "deleting {unreadable}");
         }

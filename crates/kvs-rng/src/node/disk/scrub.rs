@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use kvs_core::Result;
+use kvs_core::env::blocking;
 use kvs_core::internal::disk::Scrub;
 use tokio::time::Instant;
 
@@ -20,6 +21,8 @@ const PAUSE_TIMES: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_secs(60);
 /// The shortest pause while the store is damaged. The next pass may find that the errors were temporary.
 const DAMAGED_PAUSE_MIN: Duration = Duration::from_secs(5);
+/// How often the engine is asked for its background errors.
+const STATS_PERIOD: Duration = Duration::from_secs(2);
 
 pub(super) struct Scrubber<'a> {
     node: &'a DiskSupervisor,
@@ -29,6 +32,8 @@ pub(super) struct Scrubber<'a> {
     last: (Instant, Duration),
     /// The number of incidents and of the engine's background errors that the last pass has looked into.
     alarms: u64,
+    /// When the number of background errors was last read, and that number.
+    background_errors: (Instant, u64),
 }
 
 struct Pass<'a> {
@@ -41,7 +46,14 @@ struct Pass<'a> {
 impl<'a> Scrubber<'a> {
     pub(super) fn new(node: &'a DiskSupervisor) -> Self {
         let now = Instant::now();
-        Self { node, running: None, next_step: now, last: (now, Duration::ZERO), alarms: 0 }
+        Self {
+            node,
+            running: None,
+            next_step: now,
+            last: (now, Duration::ZERO),
+            alarms: 0,
+            background_errors: (now, 0),
+        }
     }
 
     /// Runs a step if one is due, and returns the time until the next one.
@@ -58,8 +70,7 @@ impl<'a> Scrubber<'a> {
             return self.next_step - began;
         }
         // Some engines don't say why a compaction has failed.
-        let alarms = node.store.disk().incidents()
-            + node.store.engine_stats().background_errors.unwrap_or(0);
+        let alarms = node.store.disk().incidents() + self.background_errors().await;
         self.alarms = self.alarms.min(alarms);
         let is_alarmed =
             alarms > self.alarms && self.last.0.elapsed() >= self.last.1.min(PAUSE_MIN);
@@ -80,6 +91,17 @@ impl<'a> Scrubber<'a> {
         let pause = began.elapsed().min(Duration::from_secs(1)) * (slowdown - 1);
         self.next_step = Instant::now() + pause;
         pause
+    }
+
+    async fn background_errors(&mut self) -> u64 {
+        let (read_at, errors) = &mut self.background_errors;
+        if read_at.elapsed() >= STATS_PERIOD {
+            // The engine may hold a lock while its disk hangs.
+            let store = self.node.store.clone();
+            *errors = blocking(move || store.engine_stats().background_errors.unwrap_or(0)).await;
+            *read_at = Instant::now();
+        }
+        *errors
     }
 
     fn is_due(&self) -> bool {

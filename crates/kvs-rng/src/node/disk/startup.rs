@@ -14,8 +14,8 @@ use super::repair::{self, INSTALL_PAUSE};
 use crate::consensus;
 use crate::layout::Layout;
 use crate::log::Logs;
-use crate::node::NodeError;
 use crate::node::identity::Identity;
+use crate::node::{NodeError, idle_sync};
 use crate::replica::Replica;
 
 /// Returns whether the ring keeps more than one copy of its data.
@@ -72,12 +72,21 @@ pub(in crate::node) async fn open(store: &Store) -> Result<(), NodeError> {
     Ok(())
 }
 
-/// Returns the second copy and its layout, unless a release that keeps no copy has used the store since.
+/// Returns the second copy and its layout, unless the engine shows that it is outdated.
 async fn current_copy(store: &Store) -> Option<(VitalCopy, Option<Layout>)> {
-    let copy = store.disk().vital_copy()?;
+    let mut copy = store.disk().vital_copy()?;
+    copy.remove(&idle_sync::key());
     let copied = copy.to_store().await.ok()?;
     let incarnation = |read: Result<Option<Identity>, _>| Some(read.ok()??.incarnation);
-    if incarnation(Identity::read(store).await) > incarnation(Identity::read(&copied).await) {
+    let is_outdated = match copy.lag(store).await {
+        // A release that keeps no copy may have run since.
+        Some(0) => {
+            incarnation(Identity::read(store).await) > incarnation(Identity::read(&copied).await)
+        }
+        // A crash can keep the last write from the copy, and that write was not acknowledged.
+        lag => lag > Some(1),
+    };
+    if is_outdated {
         return None;
     }
     Some((copy, layout_in(&copied).await))

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::DiskSupervisor;
 use super::message::Request;
+use super::repair::is_obstacle;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::Logs;
@@ -42,6 +43,8 @@ pub struct DiskStatus {
     pub last_sync_age: Duration,
     /// Describes the damage, if there is any, and what the repair is doing or waiting for.
     pub damage: Option<String>,
+    /// Whether the repair has failed, or waits for something that it can't influence. It keeps trying.
+    pub is_repair_blocked: bool,
     /// The number of buckets that are known to be damaged.
     pub damaged_buckets: u64,
     /// Names the first 100 ranges of data that the node can't read.
@@ -104,7 +107,7 @@ impl DiskSupervisor {
         let (activity, report) = (self.store.disk().activity(), self.store.disk().damage());
         let (stall, damage, waits_for) = (self.stall(), self.damage(), self.awaited());
         let layout = self.layouts.current().filter(|_| damage.is_some());
-        let damaged = layout.map(|layout| self.damaged(&layout, false).all()).unwrap_or_default();
+        let damaged = layout.map(|layout| self.damaged(&layout).all()).unwrap_or_default();
         let unreadable =
             damaged.iter().flat_map(|it| unreadable(&report, *it)).take(NAMED_MAX).collect();
         let state = self.state.lock();
@@ -115,6 +118,7 @@ impl DiskSupervisor {
             oldest_write: activity.write,
             oldest_sync: activity.sync,
             last_sync_age: activity.since_sync,
+            is_repair_blocked: damage.is_some() && state.repair.as_deref().is_some_and(is_obstacle),
             damage,
             damaged_buckets: damaged.len() as u64,
             unreadable,
