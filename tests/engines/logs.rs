@@ -172,7 +172,8 @@ async fn an_older_log_that_is_damaged_leaves_a_gap() {
     };
     let cut: Damage = |path, bytes| fs::write(path, &bytes[..bytes.len() / 2]).unwrap();
     let remove: Damage = |path, _| fs::remove_file(path).unwrap();
-    for (engine, damages) in [(Engine::RocksDb, &[flip, cut, remove][..]), (Engine::Fjall, &[flip])]
+    for (engine, damages) in
+        [(Engine::RocksDb, &[flip, cut, remove][..]), (Engine::Fjall, &[flip, remove])]
     {
         let (original, rows) = with_several_logs(engine).await;
         for damage in damages {

@@ -25,3 +25,4 @@ mod expiry;
 mod logs;
 mod reopening;
 mod snapshots;
+mod verification;

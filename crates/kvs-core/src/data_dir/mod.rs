@@ -145,12 +145,17 @@ impl Folder {
     /// Fails if [synced](Self::synced) writes are missing. `found` is the highest sequence number that the engine
     /// recovered, or `None` if it has no log. Call it before anything is changed.
     pub fn check_synced(&self, found: Option<u64>) -> Result<()> {
-        let is_complete =
-            found.is_some_and(|found| self.synced.read().is_none_or(|it| it <= found));
-        if is_complete || sync_position::is_lost(&self.path) {
+        if found.is_some_and(|found| self.reaches_synced(found))
+            || sync_position::is_lost(&self.path)
+        {
             return Ok(());
         }
         Err(DbaError::LostWrites { path: self.path.clone() })
+    }
+
+    /// Returns whether no write after the sequence number `found` is known to be synced.
+    pub(crate) fn reaches_synced(&self, found: u64) -> bool {
+        self.synced.read().is_none_or(|synced| synced <= found)
     }
 
     /// Reports that synced writes are missing while later ones have survived. Refuses the store unless the loss is
@@ -297,6 +302,15 @@ pub(crate) fn write_atomically(dir: &Path, name: &str, bytes: &[u8]) -> io::Resu
     file.sync_all()?;
     fs::rename(temporary, dir.join(name))?;
     File::open(dir)?.sync_all()
+}
+
+/// Returns whether a read has failed because a file is corrupt, missing or on a bad sector.
+pub(crate) fn is_damage(error: &io::Error) -> bool {
+    use ErrorKind::{InvalidData, NotFound, UnexpectedEof};
+    use rustix::io::Errno;
+    // File systems report a wrong checksum of their own as `EBADMSG`.
+    matches!(error.kind(), InvalidData | NotFound | UnexpectedEof)
+        || matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG))
 }
 
 /// Treats a removal as successful if there was nothing to remove.

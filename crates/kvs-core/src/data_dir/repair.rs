@@ -34,7 +34,7 @@ pub(crate) fn write_vital(dir: &Path, bytes: &[u8], appends: bool) -> io::Result
 }
 
 /// Returns whether a node has run in the directory.
-pub(super) fn is_of_node(dir: &Path) -> bool {
+pub(crate) fn is_of_node(dir: &Path) -> bool {
     dir.join(VITAL).exists()
 }
 
@@ -98,7 +98,11 @@ impl Folder {
     pub fn restore_marker(path: &Path, engines: &[&str]) -> Result<()> {
         let present = Vec::from_iter(engines.iter().filter(|engine| path.join(engine).is_dir()));
         let (true, [engine]) = (is_of_node(path), present.as_slice()) else { return Ok(()) };
-        let text = fs::read_to_string(path.join(MARKER)).unwrap_or_default();
+        let text = match fs::read_to_string(path.join(MARKER)) {
+            // Opening the store reports this.
+            Err(error) if !super::is_damage(&error) => return Ok(()),
+            text => text.unwrap_or_default(),
+        };
         let formats = text.lines().filter_map(|line| line.strip_prefix("format "));
         let is_newer = { formats }.any(|it| it.parse::<u32>().ok() > FORMAT.parse().ok());
         let is_valid = [State::Ready, State::Creating].iter().any(|it| it.marker(engine) == text);

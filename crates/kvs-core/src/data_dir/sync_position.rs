@@ -47,19 +47,19 @@ const VERSION: u8 = 1;
 
 /// The `SYNCED` file of a data directory.
 #[derive(Debug)]
-pub(super) struct Synced {
+pub(crate) struct Synced {
     path: PathBuf,
     /// The open file and the last number written to it.
     noted: Mutex<Option<(File, u64)>>,
 }
 
 impl Synced {
-    pub(super) fn of(dir: &Path) -> Self {
+    pub(crate) fn of(dir: &Path) -> Self {
         Self { path: dir.join(SYNCED), noted: Mutex::default() }
     }
 
     /// Returns the recorded sequence number, if any.
-    pub(super) fn read(&self) -> Option<u64> {
+    pub(crate) fn read(&self) -> Option<u64> {
         decode(&fs::read(&self.path).ok()?)
     }
 
@@ -75,7 +75,7 @@ impl Synced {
 
     /// Records that the write `number` is synced. The first call replaces the stored position. Later calls only raise
     /// it, because syncs can finish out of order.
-    pub(super) fn note(&self, number: u64) -> io::Result<()> {
+    pub(crate) fn note(&self, number: u64) -> io::Result<()> {
         let mut noted = self.noted.lock();
         if noted.as_ref().is_some_and(|(_, before)| number <= *before) {
             return Ok(());

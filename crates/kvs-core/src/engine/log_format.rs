@@ -16,7 +16,7 @@
 
 use super::crc32c;
 
-const BLOCK_BYTES: usize = 32 << 10;
+pub(super) const BLOCK_BYTES: usize = 32 << 10;
 pub(super) const HEADER_BYTES: usize = 7;
 /// Record types: full, first, middle and last.
 const TYPES: std::ops::RangeInclusive<u8> = 1..=4;
@@ -74,6 +74,19 @@ pub(super) fn unfinished_batches(file: &[u8]) -> Vec<usize> {
     }
     unfinished.extend(begun);
     unfinished
+}
+
+/// Returns the data of the valid records at the start of a block, and whether each completes its batch.
+#[cfg(feature = "rocksdb")]
+pub(super) fn fragments(mut block: &[u8]) -> impl Iterator<Item = (&[u8], bool)> {
+    const FULL: u8 = 1;
+    const LAST: u8 = 4;
+    std::iter::from_fn(move || {
+        let Found::Valid(after) = record(block, false) else { return None };
+        let (kind, data) = block.get(HEADER_BYTES - 1..block.len() - after.len())?.split_first()?;
+        block = after;
+        Some((data, matches!(*kind, FULL | LAST)))
+    })
 }
 
 /// Parses the record at the start of `bytes`. With `may_be_cut`, the end of `bytes` may truncate it.

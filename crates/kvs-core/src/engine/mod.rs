@@ -36,6 +36,8 @@ pub mod rocksdb;
 mod crc32c;
 #[allow(dead_code, reason = "each engine uses only part of this module")]
 mod expiry;
+#[cfg(any(feature = "fjall", feature = "rocksdb"))]
+mod file_check;
 #[cfg(any(feature = "leveldb", feature = "rocksdb"))]
 mod log_format;
 #[cfg(any(feature = "fjall", feature = "rocksdb"))]

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use fjall::{AbstractTree, Keyspace, PersistMode, Snapshot};
 use parking_lot::{Mutex, RwLock};
 
+use super::unflushed::Unflushed;
 use super::{Tuning, filter};
 use crate::engine::{EngineError, EngineResult, EngineStats, ExpiryHorizon, WriteSet};
 use crate::format::stored_key::RowKind;
@@ -38,6 +39,8 @@ pub(super) struct Database {
     deletes: BTreeMap<RowKind, AtomicU64>,
     /// Whether fjall has reported that it is poisoned.
     is_poisoned: AtomicBool,
+    /// The damage that has poisoned fjall, or `None` if the cause is another one.
+    pub(super) damage: OnceLock<Option<String>>,
     // Dropped before `database`, which closes with its last handle.
     keyspaces: BTreeMap<RowKind, Keyspace>,
     database: fjall::Database,
@@ -60,6 +63,7 @@ impl Database {
             before_commit: RwLock::default(),
             deletes: RowKind::ALL.map(|kind| (kind, AtomicU64::new(0))).into(),
             is_poisoned: AtomicBool::new(false),
+            damage: OnceLock::new(),
             keyspaces,
             database,
         })
@@ -132,6 +136,11 @@ impl Database {
         self.commit(|| batch.commit()).map_err(write_error)
     }
 
+    /// Counts the rows that only the journals have.
+    pub(super) fn unflushed(&self) -> Unflushed {
+        Unflushed::of(self.each_keyspace())
+    }
+
     /// Syncs the journal.
     pub(super) fn sync(&self) -> EngineResult<()> {
         self.database.persist(PersistMode::SyncAll).map_err(|error| match error {
@@ -176,7 +185,7 @@ impl Database {
     pub(super) fn compact_keyspace(&self, kind: RowKind) -> EngineResult<()> {
         let keyspace = self.keyspace(&[kind as u8])?;
         self.release();
-        keyspace.major_compact().map_err(EngineError::read)?;
+        keyspace.major_compact().map_err(read_error)?;
         // fjall deletes a journal only when each keyspace has a table at least as new as its writes in that journal. The
         // compaction may have dropped the newest rows, so the next flush needs something to write. That flush also deletes the
         // merged tables.
@@ -220,7 +229,7 @@ impl Database {
         for keyspace in self.each_keyspace().take_while(|_| proceed()) {
             self.wait_for_compactions();
             check_space(keyspace.disk_space())?;
-            keyspace.major_compact().map_err(EngineError::write)?;
+            keyspace.major_compact().map_err(read_error)?;
         }
         Ok(())
     }
@@ -276,12 +285,12 @@ impl Database {
 
 /// Returns whether a file is corrupt, missing or on a bad sector.
 pub(super) fn is_damage(error: &fjall::Error) -> bool {
-    use io::ErrorKind::{InvalidData, InvalidInput, NotFound, UnexpectedEof};
     match error {
         fjall::Error::Io(error) | fjall::Error::Storage(fjall::LsmError::Io(error)) => {
-            matches!(error.kind(), InvalidData | InvalidInput | NotFound | UnexpectedEof)
-                || rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::IO)
+            crate::data_dir::is_damage(error)
         }
+        // The file has passed its checksum, so a newer release has written it.
+        fjall::Error::Storage(fjall::LsmError::InvalidVersion(_)) => false,
         fjall::Error::Poisoned | fjall::Error::Locked | fjall::Error::KeyspaceDeleted => false,
         _ => true,
     }
@@ -299,22 +308,6 @@ pub(super) fn write_error(error: fjall::Error) -> EngineError {
     match error {
         fjall::Error::Poisoned => EngineError::read(error),
         error => EngineError::write(error),
-    }
-}
-
-/// Names a missing file whose absence would make fjall silently recreate all or part of the database.
-pub(super) fn missing_file(data: &Path) -> Option<String> {
-    // fjall numbers keyspaces in creation order, starting after its internal metadata keyspace.
-    let keyspaces = (0..=RowKind::ALL.len())
-        .map(|number| data.join("keyspaces").join(number.to_string()).join("current"));
-    let missing =
-        std::iter::once(data.join("version")).chain(keyspaces).find(|path| !path.exists());
-    match missing {
-        Some(path) => Some(path.display().to_string()),
-        None if journals(data).is_ok_and(|paths| paths.is_empty()) => {
-            Some("the journal".to_owned())
-        }
-        None => None,
     }
 }
 

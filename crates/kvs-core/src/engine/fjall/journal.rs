@@ -10,6 +10,9 @@
 //!
 //! fjall refuses to open if any batch has a wrong checksum, and treats an unparsable batch as the end of the journal.
 //! Either can be a torn write after a power loss, or corruption.
+//!
+//! No checksum covers a batch's number, and with a wrong one its rows would be skipped, or hide newer ones. If two numbers don't
+//! ascend, either may be wrong, so the valid prefix ends before both batches.
 
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom};
@@ -17,11 +20,15 @@ use std::path::Path;
 
 use xxhash_rust::xxh3::Xxh3;
 
+use super::unflushed::Unflushed;
+
 const START: u8 = 1;
 const ITEM: u8 = 2;
 const END: u8 = 3;
 const CLEAR: u8 = 4;
 const TRAILER: [u8; 4] = *b"FJL\x03";
+/// No database gets this far, and fjall panics at twice as much.
+const NUMBER_MAX: u64 = 1 << 62;
 const BUFFER_BYTES: usize = 256 << 10;
 
 /// A summary of a journal's contents.
@@ -31,7 +38,7 @@ pub(super) struct Journal {
     pub(super) valid_bytes: u64,
     /// The highest sequence number of a valid batch plus one, or 0 if there is none.
     pub(super) next: u64,
-    /// The sequence number of the torn batch after the valid ones, if any. All lower numbers were written before it.
+    /// The sequence number of the first batch, if that is torn. All lower numbers were written before it.
     pub(super) torn: Option<u64>,
     /// Whether non-zero garbage follows the valid batches.
     pub(super) is_broken: bool,
@@ -40,22 +47,36 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// Reads the journal at `path`.
-    pub(super) fn read(path: &Path) -> io::Result<Self> {
+    /// Reads the journal at `path`, and checks off its rows in `expected`.
+    pub(super) fn read(path: &Path, expected: &mut Unflushed) -> io::Result<Self> {
         let mut file = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
-        let mut journal = Self::default();
+        let (mut journal, mut before_last, mut keyspaces) = (Self::default(), (0, 0), Vec::new());
         loop {
-            match batch(&mut file) {
+            match batch(&mut file, &mut keyspaces) {
+                Ok((number, _)) if !(journal.next..NUMBER_MAX).contains(&number) => {
+                    let (valid_bytes, next) = before_last;
+                    return Ok(Self {
+                        valid_bytes,
+                        next,
+                        torn: None,
+                        is_broken: true,
+                        has_tail: true,
+                    });
+                }
                 Ok((number, bytes)) => {
+                    before_last = (journal.valid_bytes, journal.next);
                     journal.valid_bytes += bytes;
-                    journal.next = journal.next.max(number.saturating_add(1));
+                    journal.next = number + 1;
+                    keyspaces.drain(..).for_each(|keyspace| expected.found(keyspace, number));
                 }
                 Err(error) if is_end_of_batches(&error) => break,
                 Err(error) => return Err(error),
             }
         }
         file.seek(SeekFrom::Start(journal.valid_bytes))?;
-        if let Ok([START, _, _, _, _, number @ ..]) = read::<13>(&mut file) {
+        if journal.valid_bytes == 0
+            && let Ok([START, _, _, _, _, number @ ..]) = read::<13>(&mut file)
+        {
             journal.torn = Some(u64::from_le_bytes(number));
         }
         file.seek(SeekFrom::Start(journal.valid_bytes))?;
@@ -65,8 +86,8 @@ impl Journal {
     }
 }
 
-/// Reads a batch, and returns its sequence number and length.
-fn batch(from: &mut impl Read) -> io::Result<(u64, u64)> {
+/// Reads a batch, and returns its sequence number and length. Adds the keyspace of each row to `keyspaces`.
+fn batch(from: &mut impl Read, keyspaces: &mut Vec<u64>) -> io::Result<(u64, u64)> {
     let [START, i0, i1, i2, i3, number @ ..] = read::<13>(from)? else { return Err(broken()) };
     let mut bytes = 13 + 13;
     let mut hash = Xxh3::new();
@@ -78,7 +99,8 @@ fn batch(from: &mut impl Read) -> io::Result<(u64, u64)> {
             [ITEM] => {
                 // Type, compression, keyspace, and the lengths of the key, the value and the stored value.
                 let header = read::<20>(from)?;
-                let [.., k0, k1, _, _, _, _, v0, v1, v2, v3] = header;
+                let [_, _, keyspace @ .., k0, k1, _, _, _, _, v0, v1, v2, v3] = header;
+                keyspaces.push(u64::from_le_bytes(keyspace));
                 hash.update(&header);
                 bytes += 20;
                 u64::from(u16::from_le_bytes([k0, k1]))

@@ -10,9 +10,10 @@
 //! been fast (`read_latency`). A write blocks during a sync, because both need the journal, and when flushes and
 //! compactions are so far behind that fjall would stall it (`throttle`).
 //!
-//! # Journal corruption
+//! # Corruption
 //! Journals are validated before fjall reads them (`journal`). A torn tail may be the result of a power loss. If no
-//! synced write is missing, the journal is truncated there and the store opens.
+//! synced write is missing, the journal is truncated there and the store opens (`recovery`). `unflushed` detects a
+//! journal that is gone, and `files` verifies the other files.
 //!
 //! # Caveats
 //! - The journal is rotated after 64 MB, regardless of the file system's size. It is reset before a write is refused
@@ -23,13 +24,16 @@
 //!   4 GiB. Other processes can still fill the disk: see `reopen`.
 
 mod database;
+mod files;
 mod filter;
 mod journal;
 mod reclaim;
+mod recovery;
 mod reopen;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod unflushed;
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -46,16 +50,16 @@ use super::read_latency::ReadLatency;
 use super::reclaim::Reclaimer;
 use super::volume::{Directory, Volume};
 use super::{
-    Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
-    WriteSet,
+    Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Verifier, Visit,
+    Wait, WriteSet,
 };
 use crate::data_dir::Folder;
 use crate::env::open_files_max;
-use crate::error::{Damage, Result};
+use crate::error::Result;
 use crate::format::stored_key::RowKind;
 use crate::scan::{Order, Range, half_open, is_empty};
 use database::Database;
-use journal::Journal;
+use files::Depth;
 
 /// The maximum number of open table files.
 const CACHED_FILES_MAX: usize = 900;
@@ -108,6 +112,8 @@ impl Tuning {
 pub struct Fjall {
     /// `None` if the database was closed to reclaim space and reopening failed.
     database: RwLock<Option<Database>>,
+    /// The damage that made the last reopening fail, if any.
+    closed_by: Mutex<Option<String>>,
     /// One more than a lower bound on the sequence number of the last written batch.
     written: AtomicU64,
     /// Set if fjall hit a full disk or is closed. It then refuses writes until it is reopened.
@@ -159,17 +165,16 @@ impl Fjall {
         let write_buffer_bytes_max = dir.write_buffer_bytes_max() as u64;
         let write_buffer_bytes = tuning.write_buffer_bytes.min(write_buffer_bytes_max);
         let tuning = Tuning { write_buffer_bytes, ..tuning };
-        if !dir.is_new()
-            && let Some(missing) = database::missing_file(dir.data())
-        {
-            return Err(dir.problem("a fjall file is missing", Damage::new(missing)));
+        if !dir.is_new() {
+            recovery::check_files(&dir)?;
         }
-        let (database, next) = open_database(&dir, &tuning, &horizon)?;
+        let (database, next) = recovery::open(&dir, &tuning, &horizon)?;
         dir.ready()?;
         let load = Load::default();
         load.measure(&database);
         Ok(Self {
             database: RwLock::new(Some(database)),
+            closed_by: Mutex::default(),
             written: AtomicU64::new(next),
             is_full: AtomicBool::new(false),
             reopened: AtomicU32::new(0),
@@ -196,9 +201,7 @@ impl Fjall {
         };
         match &*database {
             Some(database) => work(database),
-            None => Err(EngineError::read(
-                "the database was closed to reclaim disk space and could not be reopened; the next write retries",
-            )),
+            None => Err(self.closed()),
         }
     }
 
@@ -213,83 +216,9 @@ impl Fjall {
         self.with(wait, work)
     }
 
-    /// Counts a failed flush or compaction. fjall reveals one only by refusing writes until it is reopened.
-    fn count_poisoning(&self, database: &Database, error: &EngineError) {
-        let EngineError::Failed { source, .. } = error else { return };
-        if matches!(source.downcast_ref(), Some(fjall::Error::Poisoned)) && database.note_poisoned()
-        {
-            self.load.count_failure();
-        }
-    }
-
     fn exceeds_cache(&self) -> bool {
         self.load.tables_bytes.load(Ordering::Relaxed) > self.tuning.cache_bytes
     }
-}
-
-/// Opens the database unless synced writes are missing. Also returns the sequence number after the last batch in its
-/// journals.
-fn open_database(
-    dir: &Folder,
-    tuning: &Tuning,
-    horizon: &ExpiryHorizon,
-) -> Result<(Database, u64)> {
-    let next = repair_journals(dir)?;
-    let database = Database::open(dir.data(), tuning, horizon).map_err(|error| {
-        const WHAT: &str = "fjall can't open its data";
-        match database::is_damage(&error) {
-            true => dir.problem(WHAT, Damage::new(error)),
-            false => dir.problem(WHAT, error),
-        }
-    })?;
-    if dir.accepts_loss() && database.has_writes_from(next) {
-        dir.check_gap()?;
-    }
-    // fjall syncs the journals during recovery.
-    dir.synced(next);
-    Ok((database, next))
-}
-
-/// Truncates torn journals unless a synced write is missing. Returns the sequence number after their last batch, or 0
-/// if the last journal is empty, because the others are deleted once they are flushed.
-fn repair_journals(dir: &Folder) -> Result<u64> {
-    let problem = |error| dir.problem("can't read a journal", error);
-    let (mut next, mut torn, mut broken) = (0, 0, Vec::new());
-    let (mut is_fresh, mut is_last_empty, mut has_gap) = (true, true, false);
-    for path in database::journals(dir.data()).map_err(problem)? {
-        let journal = Journal::read(&path).map_err(problem)?;
-        is_fresh &= journal.valid_bytes == 0 && journal.has_tail && !journal.is_broken;
-        is_last_empty = journal.valid_bytes == 0;
-        has_gap |= !broken.is_empty() && !is_last_empty;
-        // Batches after a gap don't count.
-        if broken.is_empty() {
-            next = next.max(journal.next);
-            torn = journal.torn.unwrap_or(0);
-        }
-        if journal.is_broken {
-            broken.push((path, journal.valid_bytes));
-        }
-    }
-    if !dir.knows_synced() {
-        return Ok(if is_last_empty { 0 } else { next });
-    }
-    if has_gap {
-        // fjall syncs a journal before it starts the next one.
-        dir.check_gap()?;
-    }
-    if !is_fresh {
-        // Everything before the torn batch is in the journals or in tables.
-        dir.check_synced(Some(next.max(torn)))?;
-    }
-    if is_last_empty {
-        dir.forget_synced().map_err(problem)?;
-        next = 0;
-    }
-    for (path, valid_bytes) in broken {
-        dir.breaks_off(&path.display());
-        database::truncate_journal(&path, valid_bytes).map_err(problem)?;
-    }
-    Ok(next)
 }
 
 impl Load {
@@ -357,8 +286,7 @@ impl Engine for Fjall {
                 true => self.load.syncing(|| database.write(writes, PersistMode::SyncAll)),
                 false => database.write(writes, PersistMode::Buffer),
             });
-            done.inspect_err(|error| {
-                self.count_poisoning(database, error);
+            done.map_err(|error| self.diagnose(database, error, wait)).inspect_err(|error| {
                 self.is_disk_full_error(error);
             })?;
             if sync {
@@ -422,14 +350,18 @@ impl Engine for Fjall {
         let sync_journals = || self.dir.sync_files("jnl").map_err(EngineError::write);
         let database = self.database.read();
         let Some(database) = &*database else { return sync_journals() };
+        let unflushed = database.unflushed();
         let written = self.written.load(Ordering::Relaxed);
         self.load.syncing(|| {
-            match database.sync().inspect_err(|error| self.count_poisoning(database, error)) {
-                Err(error) if self.is_disk_full_error(&error) => sync_journals(),
+            match database.sync().map_err(|error| self.diagnose(database, error, wait)) {
+                Err(error) if error.is_damage() || self.is_disk_full_error(&error) => {
+                    sync_journals()
+                }
                 synced => synced,
             }
         })?;
         self.dir.synced(written);
+        unflushed.save(self.dir.data());
         self.load.measure(database);
         Ok(())
     }
@@ -461,6 +393,10 @@ impl Engine for Fjall {
         Some(Directory::of(self, self.dir.path(), open))
     }
 
+    fn verifier(&self) -> Option<Box<dyn Verifier>> {
+        Some(Box::new(files::checks(self.dir.data(), Depth::Everything)))
+    }
+
     fn flush(&self) -> EngineResult<()> {
         self.try_reset_journal()
     }
@@ -473,10 +409,10 @@ impl Engine for Fjall {
         // Also notices a failed flush or compaction while nothing is written.
         let is_healthy = self.with(Wait::Allowed, |database| {
             let checked = database.check().map_err(database::write_error);
-            checked.inspect_err(|error| self.count_poisoning(database, error))
+            checked.map_err(|error| self.diagnose(database, error, Wait::Allowed))
         });
-        if is_healthy.is_err() {
-            return Ok(());
+        if let Err(error) = is_healthy {
+            return if error.is_damage() { Err(error) } else { Ok(()) };
         }
         self.with(Wait::Allowed, Database::delete_obsolete_tables)?;
         self.reclaimer.pass(self, proceed)

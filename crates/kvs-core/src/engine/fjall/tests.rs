@@ -9,7 +9,9 @@ use fjall::AbstractTree;
 use tempfile::{TempDir, tempdir};
 
 use super::database::SEALED_MEMTABLES_MAX;
+use super::journal::Journal;
 use super::reopen::REOPENED_MAX;
+use super::unflushed::Unflushed;
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
 use crate::engine::tests::{all, create, delete, get, key, put, scan, write_set};
@@ -88,14 +90,14 @@ fn a_lookup_loads_only_a_part_of_a_filter() {
 fn a_missing_file_is_named_in_the_error() {
     let ids = 0..=RowKind::ALL.len();
     let files = ids.map(|id| format!("keyspaces/{id}/current"));
-    for file in files.chain(["version".to_owned(), "0.jnl".to_owned(), "lock".to_owned()]) {
+    for file in files.chain(["version".to_owned(), "0.jnl".to_owned()]) {
         let dir = closed(3);
         let path = dir.path().join("fjall").join(&file);
         fs::remove_file(&path).unwrap();
         for _ in 0..2 {
             let error = open(dir.path()).err().expect(&file).to_string();
             let named = error.contains(&path.display().to_string());
-            assert!(named || error.contains("journal") || file == "lock", "{error}");
+            assert!(named || error.contains("journal"), "{error}");
         }
     }
 }
@@ -318,7 +320,7 @@ fn writers_that_wait_for_a_flush_see_that_it_fails() {
 fn a_torn_first_batch_is_not_data_loss() {
     let dir = closed(3);
     let journal = dir.path().join("fjall/0.jnl");
-    let whole = Journal::read(&journal).unwrap().valid_bytes as usize;
+    let whole = Journal::read(&journal, &mut Unflushed::default()).unwrap().valid_bytes as usize;
     {
         let engine = open(dir.path()).unwrap();
         engine.with(Wait::Allowed, |it| it.flush().map_err(EngineError::write)).unwrap();
@@ -351,7 +353,8 @@ fn has_gap_after_damage(dir: &Path) -> bool {
     drop(open(dir).unwrap());
     let journal = dir.join("fjall/0.jnl");
     let mut bytes = fs::read(&journal).unwrap();
-    bytes[Journal::read(&journal).unwrap().valid_bytes as usize / 2] ^= 1;
+    bytes[Journal::read(&journal, &mut Unflushed::default()).unwrap().valid_bytes as usize / 2] ^=
+        1;
     fs::write(journal, bytes).unwrap();
     assert!(matches!(open(dir), Err(crate::error::DbaError::LostWrites { .. })));
     Folder::accept_loss(dir).unwrap();

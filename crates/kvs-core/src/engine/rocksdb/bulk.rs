@@ -37,7 +37,7 @@ impl BulkLoader {
             let mut options = IngestExternalFileOptions::default();
             options.set_move_files(true);
             db.ingest_external_file_cf_opts(family, &options, vec![&path])
-                .map_err(EngineError::write)
+                .map_err(|error| super::failed(error, EngineError::write))
         });
         if added.is_err() {
             // If this fails, the next start removes the file.

@@ -15,7 +15,7 @@
 //! on disk and keeps the log's contents in memory.
 
 use std::ops::Deref;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 use rocksdb::{
@@ -23,15 +23,16 @@ use rocksdb::{
     ErrorKind, Options,
 };
 
-use super::logs;
+use super::{logs, manifest};
 use crate::data_dir::Folder;
+use crate::engine::file_check::reopen_error;
 use crate::engine::{EngineError, EngineResult, ExpiryHorizon, Wait, expiry};
 use crate::error::{Damage, DbaError, Result};
 use crate::format::stored_key::RowKind;
 
 /// An open database.
 pub(super) struct Database {
-    writable: OnceLock<DB>,
+    writable: OnceLock<Arc<DB>>,
     /// The read-only handle used on a full disk, until `writable` is set.
     readable: Mutex<Option<Arc<DB>>>,
     options: Options,
@@ -76,7 +77,7 @@ impl Database {
         horizon: ExpiryHorizon,
     ) -> Self {
         Self {
-            writable: writable.map_or_else(OnceLock::new, OnceLock::from),
+            writable: writable.map(Arc::new).map_or_else(OnceLock::new, OnceLock::from),
             readable: Mutex::new(readable.map(Arc::new)),
             options,
             horizon,
@@ -86,7 +87,13 @@ impl Database {
 
     /// Returns the writable handle, or `None` while the database is read-only.
     pub(super) fn writable(&self) -> Option<&DB> {
-        self.writable.get()
+        self.writable.get().map(Arc::as_ref)
+    }
+
+    /// Returns a handle that doesn't keep the database open.
+    pub(super) fn downgrade(&self) -> Weak<DB> {
+        let readable = self.readable.lock();
+        self.writable.get().or(readable.as_ref()).map(Arc::downgrade).unwrap_or_default()
     }
 
     /// Returns a handle for one read. The next call may return a different one.
@@ -110,9 +117,9 @@ impl Database {
         wait.may_block()?;
         let _opening = self.opening.lock();
         if self.writable().is_none() {
-            let db = open(self.options.clone(), &self.horizon, dir).map_err(EngineError::read)?;
+            let db = open(self.options.clone(), &self.horizon, dir).map_err(reopen_error)?;
             // Can't fail, because `opening` is held.
-            let _ = self.writable.set(db);
+            let _ = self.writable.set(Arc::new(db));
             let readable = self.readable.lock().take();
             // Closing is slow, so do it outside the lock.
             drop(readable);
@@ -129,8 +136,12 @@ impl Database {
 fn open(mut options: Options, horizon: &ExpiryHorizon, dir: &Folder) -> Result<DB> {
     let problem = |error| cannot_open(dir, error);
     let data = dir.data();
+    if !dir.is_new() {
+        manifest::check(dir)?;
+    }
     // Every existing database has a log, but RocksDB doesn't notice if it is gone.
     if data.join("CURRENT").exists() && logs::list(data).is_empty() {
+        data.read_dir().map_err(|error| dir.problem("can't list the logs", error))?;
         dir.check_synced(None)?;
     }
     options.set_wal_recovery_mode(DBRecoveryMode::AbsoluteConsistency);
@@ -225,8 +236,7 @@ fn for_logs(options: &mut Options) -> Result<Options, rocksdb::Error> {
 
 fn cannot_open(dir: &Folder, error: rocksdb::Error) -> DbaError {
     const WHAT: &str = "RocksDB can't open its data";
-    let is_gone = !dir.is_new() && dir.data().join("CURRENT").try_exists().is_ok_and(|it| !it);
-    if is_gone || is_unreadable(&error) {
+    if is_unreadable(&error) {
         return dir.problem(WHAT, Damage::new(error));
     }
     dir.problem(WHAT, error)
@@ -234,8 +244,13 @@ fn cannot_open(dir: &Folder, error: rocksdb::Error) -> DbaError {
 
 /// Returns whether a file is corrupt, missing or on a bad sector.
 pub(super) fn is_unreadable(error: &rocksdb::Error) -> bool {
-    let has = |cause| error.as_ref().contains(cause);
-    error.kind() == ErrorKind::Corruption || has("Input/output error") || has("No such file")
+    let causes = ["Input/output error", "Bad message", "No such file", "Column family not found"];
+    error.kind() == ErrorKind::Corruption || causes.iter().any(|it| error.as_ref().contains(it))
+}
+
+/// Returns whether a write was refused because a compaction couldn't read a table. RocksDB repeats the compaction's error.
+pub(super) fn blames_table(error: &rocksdb::Error) -> bool {
+    is_unreadable(error) && error.as_ref().contains(".sst")
 }
 
 /// Returns whether opening failed because a closed log is missing or shorter than its synced length, which RocksDB

@@ -12,8 +12,13 @@ pub(super) fn list(data: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(data).into_iter().flatten().flatten().map(|file| file.path());
     let mut logs: Vec<_> =
         paths.filter(|path| path.extension().is_some_and(|it| it == "log")).collect();
-    logs.sort_by_key(|path| path.file_stem()?.to_str()?.parse::<u64>().ok());
+    logs.sort_by_key(|path| number(path));
     logs
+}
+
+/// Returns the file number of a log.
+pub(super) fn number(path: &Path) -> Option<u64> {
+    path.file_stem()?.to_str()?.parse().ok()
 }
 
 /// Lists the logs that are no longer written.

@@ -7,17 +7,21 @@
 //! write blocks only if it is synced or RocksDB is stalling writers.
 //!
 //! `database` handles opening and recovery, `bulk` SST ingestion, and `filters` the layout of filters and indexes.
+//! `manifest` and `table` verify those files.
 
 mod bulk;
 mod compaction;
 mod database;
 mod filters;
 mod logs;
+mod manifest;
 mod reclaim;
 mod stats;
+mod table;
 #[cfg(test)]
 mod tests;
 
+use std::io;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -29,16 +33,18 @@ use rocksdb::{
     ReadTier, WriteBatch, WriteOptions, properties,
 };
 
+use super::file_check::FileChecks;
 use super::read_latency::ReadLatency;
 use super::reclaim::{Lsm, Reclaimer};
 use super::volume::{Directory, Volume};
 use super::write_set::Mutation;
 use super::{
-    Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
-    WriteSet,
+    Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Verifier, Visit,
+    Wait, WriteSet,
 };
 use crate::data_dir::Folder;
 use crate::data_dir::space::{DiskReserve, LARGE_BUFFER_BYTES, is_disk_full};
+use crate::data_dir::sync_position::Synced;
 use crate::env::open_files_max;
 use crate::error::{Outcome, Result};
 use crate::format::stored_key::RowKind;
@@ -46,6 +52,8 @@ use crate::scan::{Order, Range, half_open};
 use bulk::BulkLoader;
 use database::Database;
 use filters::Filters;
+use manifest::Manifest;
+use table::TableCheck;
 
 /// The size of a write batch's header, and the maximum overhead per write in it.
 const BATCH_HEADER_BYTES: usize = 12;
@@ -159,6 +167,7 @@ pub struct RocksDb {
     /// Whether the last write hit a full disk. RocksDB then can't sync its log, and starts a new one once there is
     /// space.
     is_full: AtomicBool,
+    manifest_synced: Synced,
     // Dropped last, so that the directory lock is held until the database is closed.
     dir: Folder,
 }
@@ -221,10 +230,26 @@ impl RocksDb {
             write_synced,
             working_bytes,
             is_full: AtomicBool::new(false),
+            manifest_synced: Synced::of(dir.data()),
             dir,
         };
+        engine.note_manifest();
         engine.adapt_filters();
         Ok(engine)
+    }
+
+    fn note_manifest(&self) {
+        manifest::note_synced(self.dir.data(), &self.manifest_synced);
+    }
+
+    fn file_checks(&self) -> io::Result<FileChecks> {
+        let (db, data) = (self.database.downgrade(), self.dir.data());
+        let files = db.upgrade().map(|db| db.live_files()).transpose().map_err(io::Error::other)?;
+        let mut checks: FileChecks = vec![Box::new(Manifest::current(data)?)];
+        for file in files.into_iter().flatten() {
+            checks.push(Box::new(TableCheck::new(db.clone(), data, file)));
+        }
+        Ok(checks)
     }
 
     fn adapt_filters(&self) {
@@ -278,6 +303,21 @@ fn family<'a>(db: &'a DB, key: &[u8]) -> EngineResult<&'a ColumnFamily> {
 fn background_errors(db: &DB) -> EngineResult<u64> {
     let errors = db.property_int_value(properties::BACKGROUND_ERRORS);
     Ok(errors.map_err(EngineError::read)?.unwrap_or(0))
+}
+
+/// Fails if a compaction has met damage. RocksDB reveals that only by refusing writes, even an empty one.
+fn check_damage(db: &DB) -> EngineResult<()> {
+    if background_errors(db)? == 0 {
+        return Ok(());
+    }
+    let mut options = WriteOptions::default();
+    options.disable_wal(true);
+    options.set_no_slowdown(true);
+    match db.write_opt(WriteBatch::default(), &options).map_err(|it| failed(it, EngineError::read))
+    {
+        Err(error) if error.is_damage() => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// Tracks whether the store's files exceed the block cache.
@@ -382,7 +422,7 @@ impl Engine for RocksDb {
     fn bulk_load(&self, writes: &WriteSet) -> EngineResult<()> {
         let Some((first, _)) = writes.iter().next() else { return Ok(()) };
         let db = self.database.to_write(Wait::Allowed, &self.dir)?;
-        self.tables.add(db, family(db, first)?, writes)
+        self.tables.add(db, family(db, first)?, writes).inspect(|()| self.note_manifest())
     }
 
     fn scan(&self, range: &Range, order: Order, wait: Wait, visit: Visit<'_>) -> EngineResult<()> {
@@ -431,6 +471,7 @@ impl Engine for RocksDb {
             // RocksDB would treat a failed log sync as unrecoverable.
             self.dir.sync_files("log").map_err(EngineError::write)?;
         } else {
+            // This also works while a failed compaction makes RocksDB refuse writes.
             db.flush_wal(true).map_err(EngineError::write)?;
         }
         self.dir.synced(written);
@@ -454,6 +495,10 @@ impl Engine for RocksDb {
         Some(Directory::of(self, self.dir.path(), open))
     }
 
+    fn verifier(&self) -> Option<Box<dyn Verifier>> {
+        Some(Box::new(self.file_checks()))
+    }
+
     fn flush(&self) -> EngineResult<()> {
         self.flush_all()
     }
@@ -463,6 +508,7 @@ impl Engine for RocksDb {
     }
 
     fn reclaim_space(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
+        self.note_manifest();
         self.adapt_filters();
         self.reclaimer.pass(self, proceed)?;
         self.release_logs()
@@ -488,6 +534,7 @@ impl Engine for RocksDb {
             }
         }
         // `compact_range_cf` doesn't return errors.
+        check_damage(db)?;
         if background_errors(db)? > failed_before {
             return Err(EngineError::Failed {
                 outcome: Outcome::NotApplied,
@@ -563,6 +610,7 @@ fn failed(error: rocksdb::Error, other: fn(rocksdb::Error) -> EngineError) -> En
     match error.kind() {
         ErrorKind::Incomplete => EngineError::WouldBlock,
         ErrorKind::Corruption => other(error).into_damage(),
+        _ if database::blames_table(&error) => other(error).into_damage(),
         _ => other(error),
     }
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile, properties};
 
-use super::{RocksDb, compaction, family, logs};
+use super::{RocksDb, check_damage, compaction, failed, family, logs};
 use crate::engine::reclaim::{Candidate, KeyRange, Lsm, Table};
 use crate::engine::{Engine, EngineError, EngineResult};
 use crate::format::stored_key::RowKind;
@@ -66,12 +66,14 @@ impl Lsm for RocksDb {
             db.compact_range_cf_opt(family, Some(&start), Some(&end), &options);
             start = end;
         }
-        Ok(())
+        check_damage(db)
     }
 
     fn flush_all(&self) -> EngineResult<()> {
         let Some(db) = self.database.writable() else { return Ok(()) };
-        let flush = |kind| db.flush_cf(family(db, &[kind as u8])?).map_err(EngineError::read);
+        let flush = |kind| {
+            db.flush_cf(family(db, &[kind as u8])?).map_err(|it| failed(it, EngineError::read))
+        };
         RowKind::ALL.into_iter().try_for_each(flush)
     }
 }
