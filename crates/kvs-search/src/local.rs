@@ -1,7 +1,8 @@
 //! The local copy of an index's files, in a directory or in memory.
 //!
 //! It holds [published](crate::published) files, and files about to be published. Nothing is synced: after a reboot,
-//! each file is checked against the manifest's checksum and downloaded again if it differs.
+//! each file is checked against the manifest's checksum and downloaded again if it differs. A node checks after every start.
+//! An embedded store doesn't, because a command may open it for a single query.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -66,15 +67,15 @@ impl Local {
         };
         let mut state = State::default();
         if let Location::Directory(dir) = &location {
-            let is_same_boot = match (fs::read_to_string(dir.join(BOOT)), boot_id()) {
-                (Ok(found), Some(boot)) => found == boot,
+            let is_trusted = match (fs::read_to_string(dir.join(BOOT)), boot_id()) {
+                (Ok(found), Some(boot)) => found == boot && !copies.are_of_node(),
                 _ => false,
             };
             for file in fs::read_dir(dir)? {
                 let name = file?.file_name().to_string_lossy().into_owned();
                 if name.ends_with(UNFINISHED) {
                     fs::remove_file(dir.join(name))?;
-                } else if is_same_boot {
+                } else if is_trusted {
                     state.intact.insert(name, None);
                 }
             }
@@ -111,9 +112,8 @@ impl Local {
         }
         // Nothing is cached about this file, so read it.
         let measured = match self.measure(name) {
-            Err(SearchError::Io(error)) if error.kind() == io::ErrorKind::NotFound => {
-                return Ok(false);
-            }
+            // A missing or unreadable file is downloaded again.
+            Err(SearchError::Io(_)) => return Ok(false),
             measured => measured?,
         };
         if measured != (bytes, checksum) {

@@ -39,6 +39,12 @@ impl Copies {
         }
     }
 
+    /// Returns whether the copies are in the data directory of a node.
+    #[doc(hidden)]
+    pub fn are_of_node(&self) -> bool {
+        self.0.as_ref().and_then(|disk| disk.folder()).is_some_and(data_dir::repair::is_of_node)
+    }
+
     /// Removes every copy for whose name `is_needed` returns false.
     pub fn retain(&self, is_needed: impl Fn(&str) -> bool) -> Result<()> {
         let Some(data) = self.0.as_ref().and_then(|disk| disk.folder()) else { return Ok(()) };
