@@ -45,6 +45,9 @@ struct Cli {
     /// Give one node a disk that flips bits, loses synced writes, fails reads or hangs. By default, some seeds do.
     #[arg(long, conflicts_with = "without", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     bad_disk: Option<bool>,
+    /// Run three nodes briefly, without the seed's crashes, partitions and workloads. It tries more bad disks in the same time.
+    #[arg(long, conflicts_with_all = ["without", "nodes"])]
+    short: bool,
     /// Print every operation and the nodes' logs (filtered by `RUST_LOG`).
     #[arg(long)]
     verbose: bool,
@@ -86,7 +89,10 @@ fn main() -> ExitCode {
     let mut failed = Vec::new();
     for seed in seeds {
         let start = clock.monotonic();
-        let mut scenario = Scenario::new(seed, cli.nodes.map(usize::from)).without(cli.without);
+        let mut scenario = match cli.short {
+            true => Scenario::short(seed),
+            false => Scenario::new(seed, cli.nodes.map(usize::from)).without(cli.without),
+        };
         let operations = cli.operations(seed);
         if !operations.is_empty() {
             scenario = scenario.during(&operations);
@@ -207,9 +213,10 @@ fn print_violations(run: &Run, cli: &Cli) {
         .flat_map(|it| [" --during ".to_owned(), it.get_name().to_owned()])
         .collect();
     let shipping = if cli.ships(seed) { " --shipping" } else { "" };
+    let short = if cli.short { " --short" } else { "" };
     let bad_disk = cli.bad_disk.map_or(String::new(), |it| format!(" --bad-disk={it}"));
     println!(
-        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{bad_disk} --verbose"
+        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{bad_disk}{short} --verbose"
     );
 }
 

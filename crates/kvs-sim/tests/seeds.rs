@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use clap::ValueEnum;
+use kvs_core::RowKind;
 use kvs_rng::layout::Quorum;
 use kvs_rng::replica::Condition;
+use kvs_sim::disk::{DiskFault, Hang, ReadError};
 use kvs_sim::rules::Rule;
 use kvs_sim::scenario::{Drill, Fault, Shipping};
 use kvs_sim::{Run, Scenario, run};
@@ -328,6 +330,7 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
     match rule {
         Rule::ConfirmedTime => Some(130),
         Rule::SteadyTime => Some(110),
+        Rule::LostHeads => Some(7),
         Rule::LogReserve => Some(29),
         Rule::AbandonedPops => Some(1659),
         Rule::FreshSharedReads | Rule::LostWatches => Some(2),
@@ -507,3 +510,76 @@ fn shipping_without_causal_stamps_is_detected() {
 fn shipping_without_held_entries_is_detected() {
     assert_fails_without(Rule::HeldEntries, "the backup has no gap");
 }
+
+fn survive_bad_disk(scenario: Scenario) -> Run {
+    let run = run(scenario);
+    assert!(run.violations.is_empty(), "{:?}: {}", run.scenario, report(&run));
+    run
+}
+
+fn pass_drill(drill: Drill) {
+    survive_bad_disk(Scenario { lasts_ms: 500, drill: Some(drill), ..Scenario::calm(1) });
+}
+
+fn flipped(kind: RowKind) -> DiskFault {
+    DiskFault::FlipBit { kind, after_percent: 0, rows: usize::MAX }
+}
+
+#[test]
+fn a_damaged_disk_is_hidden_and_repaired() {
+    pass_drill(Drill::DamagedDisk(flipped(RowKind::Entity)));
+}
+
+#[test]
+fn a_hung_disk_is_hidden_and_its_node_returns() {
+    pass_drill(Drill::HungDisk(Hang::All));
+}
+
+#[test]
+fn no_node_steps_down_if_all_disks_hang() {
+    pass_drill(Drill::AllDisksHung(Hang::All));
+}
+
+fn disk_drills() -> impl Iterator<Item = Drill> {
+    let damaged = RowKind::ALL.map(flipped).map(Drill::DamagedDisk);
+    let failing = [ReadError::Damage, ReadError::Other]
+        .map(|it| Drill::DamagedDisk(DiskFault::FailReads(Some(it))));
+    let hung = [Hang::Reads, Hang::Writes, Hang::Syncs]
+        .map(|it| [Drill::HungDisk(it), Drill::AllDisksHung(it)]);
+    damaged.into_iter().chain(hung.concat()).chain(failing)
+}
+
+in_parts!(every_disk_drill_passes, Drill, disk_drills(), |drills| {
+    drills.into_iter().for_each(pass_drill);
+});
+
+#[test]
+fn a_disk_with_every_fault_loses_nothing_and_replays_exactly() {
+    let disk = |ms, fault| (ms, Fault::Disk(1, fault));
+    let faults = vec![
+        disk(500, flipped(RowKind::Log)),
+        disk(600, DiskFault::FailCompaction),
+        disk(2_000, DiskFault::LoseTail(50)),
+        (2_100, Fault::Start(1)),
+        disk(3_000, DiskFault::FailReads(Some(ReadError::Damage))),
+        disk(3_500, DiskFault::FailReads(None)),
+        disk(4_000, DiskFault::LoseEngine),
+        (4_100, Fault::Start(1)),
+        disk(5_500, DiskFault::Hang(Some(Hang::All))),
+    ];
+    let scenario = Scenario { faults, drill: None, ..Scenario::short(1) };
+    let [first, second] = [scenario.clone(), scenario].map(survive_bad_disk);
+    assert!(first.calls.done >= 50, "nothing was done: {:?}", first.calls);
+    assert_eq!(first.hash, second.hash);
+}
+
+#[test]
+fn a_bucket_that_is_lost_with_its_head_is_detected() {
+    assert_is_needed(Rule::LostHeads);
+}
+
+in_parts!(many_bad_disks_lose_nothing, u64, 1..=24, |seeds| {
+    for seed in seeds {
+        survive_bad_disk(Scenario { workloads: vec!["hash"], ..basic(seed, 3) }.with_bad_disk());
+    }
+});

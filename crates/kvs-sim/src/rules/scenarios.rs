@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::Rule;
 use crate::big_bucket;
-use crate::disk::Room;
+use crate::disk::{DiskFault, Room};
 use crate::operations::Operation;
 use crate::random::Draw;
 use crate::scenario::{Drill, Fault, Scenario, Shipping};
@@ -77,12 +77,15 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         | Rule::LogReserve => {
             Scenario { workloads: Vec::new(), without: Some(rule), ..Scenario::new(seed, None) }
         }
-        Rule::LostHeads => Scenario {
-            workloads: Vec::new(),
-            drill: None,
-            without: Some(rule),
-            ..Scenario::new(seed, Some(3)).with_bad_disk()
-        },
+        // A young ring, whose bad disk loses the tail of its log while some link is cut.
+        Rule::LostHeads => {
+            let mut young = (0..).map(|_| Scenario::short(draw.number()).with_bad_disk());
+            let drawn = young.find(|it| {
+                it.has(|fault| matches!(fault, Fault::Disk(_, DiskFault::LoseTail(_))))
+                    && it.has(|fault| matches!(fault, Fault::Cut(..)))
+            });
+            Scenario { seed, drill: None, without: Some(rule), ..drawn.unwrap_or(calm) }
+        }
         Rule::StretchedTimeouts | Rule::YieldingCommands => Scenario {
             clients: 0,
             lasts_ms: 0,

@@ -201,6 +201,24 @@ impl Scenario {
         }
     }
 
+    /// Returns a short scenario of three nodes with the settings and the drill of `seed`, but without its faults or workloads.
+    ///
+    /// ```
+    /// assert_eq!(kvs_sim::Scenario::short(1).faults, []);
+    /// ```
+    pub fn short(seed: u64) -> Self {
+        let Self { durable, read_lease, collects_every, drill, .. } = Self::new(seed, Some(3));
+        Self {
+            durable,
+            read_lease,
+            collects_every,
+            drill,
+            clients: 1,
+            lasts_ms: 7_000,
+            ..Self::calm(seed)
+        }
+    }
+
     /// Returns this scenario or, if `rule` is given, the one for the same seed that disables the rule and shows why it
     /// is needed.
     #[must_use]
