@@ -1,5 +1,11 @@
 //! A disk that corrupts synced data.
 
+mod files;
+#[cfg(all(feature = "fjall", feature = "rocksdb"))]
+mod matrix;
+#[cfg(all(feature = "fjall", feature = "rocksdb"))]
+mod scenario;
+
 use std::fs;
 use std::path::Path;
 
@@ -14,13 +20,7 @@ const ENTRIES: u64 = 300;
 
 /// Flips a bit in the middle of the largest write-ahead log in `data`.
 fn corrupt(data: &Path) {
-    let files = fs::read_dir(data.join("rocksdb")).unwrap().map(|file| file.unwrap().path());
-    let logs = files.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
-    let log = logs.max_by_key(|path| fs::metadata(path).unwrap().len()).unwrap();
-    let mut bytes = fs::read(&log).unwrap();
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
-    fs::write(log, bytes).unwrap();
+    files::Damage::Flipped.apply(&files::by_kind(data)["rocksdb/.log"]);
 }
 
 /// One node is down during the writes and another one afterwards, so the result depends on the corrupted node.
