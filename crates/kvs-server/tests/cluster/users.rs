@@ -7,7 +7,7 @@ use redis::{Connection, RedisResult, cmd};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::support::{assert_fails, stdout_of, write};
-use crate::{retry, until_some};
+use crate::{retry, until_some, until_true};
 
 fn connect(address: SocketAddr, login: &str) -> RedisResult<Connection> {
     redis::Client::open(format!("redis://{login}{address}"))?.get_connection()
@@ -83,6 +83,17 @@ fn users_hold_on_every_node_and_are_backed_up() {
     cluster[0].start();
     assert!(requires_login(&cluster[0]));
     assert!(connect(nodes[0], "ops:ops-secret@").is_ok());
+
+    // This bit of the node's copy says that clients must log in.
+    cluster[0].kill();
+    let mut copy = std::fs::read(cluster[0].data.join("users")).unwrap();
+    copy[1] ^= 1;
+    write(&cluster[0].data, "users", copy);
+    cluster[0].start();
+    cluster[0].wait_for_log("the checksum is wrong");
+    assert!(!cluster[0].get("/v1/ring").starts_with("HTTP/1.1 200"));
+    cluster[1].start();
+    until_true("the node doesn't fetch the users", || requires_login(&cluster[0]));
 
     let fresh = Node::started_in(&directory, "fresh", &["--password-file", &ops_file]);
     let address = fresh.addresses().resp;

@@ -4,6 +4,7 @@
 //! - `absent_commands`: the other commands that rules may name.
 //! - `list`: all stored users, and their format. `password`: hashing and generating passwords.
 //! - `cache`: a node's copy of that list, which authenticates clients. `replication`: how the copy follows the ring.
+//! - `file`: that copy on disk.
 //! - `login`: checks a client's password. `guesses` and `hash_queue`: its limits. [`refusals`]: the log of what was refused.
 //!
 //! The two password files and unauthenticated access are built-in users, so the front ends see only a [`User`].
@@ -11,6 +12,7 @@
 mod absent_commands;
 mod cache;
 mod commands;
+mod file;
 mod guesses;
 mod hash_queue;
 mod list;

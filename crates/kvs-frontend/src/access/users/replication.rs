@@ -5,7 +5,7 @@
 //! A node writes its copy to a file, so that it knows its users after a restart without a quorum. A new node asks the
 //! others for theirs.
 
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::cache::Users;
 use super::commands::CommandInfo;
+use super::file;
 use super::list::{BLANK, ChangeError, PASSWORD_RULES_MAX, UserList};
 use super::password::{Digest, PasswordHash};
 use super::rules::names_password;
@@ -48,7 +49,7 @@ pub(super) struct LocalCopy {
     file: Option<PathBuf>,
     /// `None` until the list is known.
     bytes: Option<Vec<u8>>,
-    /// Whether the file holds `bytes`.
+    /// Whether the file holds `bytes`, and has a checksum.
     is_saved: bool,
 }
 
@@ -61,7 +62,7 @@ impl LocalCopy {
         static WARNINGS: Throttle = Throttle::per_minute(1);
         let file = self.file.clone().filter(|_| !self.is_saved);
         let Some((file, bytes)) = file.zip(self.bytes.clone()) else { return };
-        let saved = blocking(move || write_privately(&file, &bytes)).await;
+        let saved = blocking(move || file::write(&file, &bytes)).await;
         if let Err(error) = &saved
             && WARNINGS.admit().is_some()
         {
@@ -69,16 +70,6 @@ impl LocalCopy {
         }
         self.is_saved = saved.is_ok();
     }
-}
-
-/// Replaces `file` atomically. Like every temporary file, it gets the mode 0600.
-fn write_privately(file: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    let directory = file.parent().ok_or(ErrorKind::NotFound)?;
-    let mut new = tempfile::NamedTempFile::new_in(directory)?;
-    new.write_all(bytes)?;
-    new.as_file().sync_all()?;
-    new.persist(file)?;
-    std::fs::File::open(directory)?.sync_all()
 }
 
 impl Users {
@@ -89,10 +80,11 @@ impl Users {
         let file = data_dir.map(|directory| directory.join(FILE));
         let users = Self::new(passwords, file.clone());
         users.set_list(None);
-        let problem = match file.map(std::fs::read) {
-            Some(Ok(bytes)) => match UserList::decode(&bytes) {
+        let problem = match file.as_deref().map(file::read) {
+            Some(Ok((bytes, has_checksum))) => match UserList::decode(&bytes) {
                 Ok(list) => {
-                    users.0.copy.lock().await.bytes = Some(bytes);
+                    *users.0.copy.lock().await =
+                        LocalCopy { file, bytes: Some(bytes), is_saved: has_checksum };
                     users.set_list(Some(list));
                     return users;
                 }
