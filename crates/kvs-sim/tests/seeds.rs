@@ -333,7 +333,7 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
         Rule::LostHeads => Some(7),
         Rule::LogReserve => Some(29),
         Rule::AbandonedPops => Some(1659),
-        Rule::FreshSharedReads | Rule::LostWatches => Some(2),
+        Rule::LostWatches => Some(2),
         _ => None,
     }
 }
