@@ -78,13 +78,15 @@ async fn current_copy(store: &Store) -> Option<(VitalCopy, Option<Layout>)> {
     copy.remove(&idle_sync::key());
     let copied = copy.to_store().await.ok()?;
     let incarnation = |read: Result<Option<Identity>, _>| Some(read.ok()??.incarnation);
+    // A release that keeps no copy may have run since.
+    let has_restarted =
+        incarnation(Identity::read(store).await) > incarnation(Identity::read(&copied).await);
     let is_outdated = match copy.lag(store).await {
-        // A release that keeps no copy may have run since.
-        Some(0) => {
-            incarnation(Identity::read(store).await) > incarnation(Identity::read(&copied).await)
-        }
-        // A crash can keep the last write from the copy, and that write was not acknowledged.
-        lag => lag > Some(1),
+        Some(0) => has_restarted,
+        // A crash can keep the last write from the copy, and that write was not acknowledged. During the recovery from a
+        // loss, that write may be the new incarnation.
+        Some(1) => has_restarted && !store.has_lost_writes(),
+        lag => lag.is_some(),
     };
     if is_outdated {
         return None;
