@@ -4,8 +4,10 @@ use std::fs::{self, File};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use kvs_core::engine::WriteSet;
 use kvs_core::engine::rocksdb::{RocksDb, Tuning};
 use kvs_core::env::Env;
+use kvs_core::internal::disk::{Loss, Spans};
 use kvs_core::{Dba, DbaError, Durability, Key, Outcome, RowKind, Store};
 use kvs_tests::{Engine, payload};
 use tempfile::{TempDir, tempdir};
@@ -248,5 +250,34 @@ async fn a_store_without_a_synced_file_opens() {
         fs::remove_file(dir.path().join("SYNCED")).unwrap();
         assert_eq!(count(&engine.open(dir.path()).unwrap()).await, ROWS, "{engine:?}");
         assert!(dir.path().join("SYNCED").exists());
+    }
+}
+
+#[tokio::test]
+async fn a_zeroed_journal_of_synced_writes_is_refused() {
+    let dir = tempdir().unwrap();
+    write(Engine::Fjall, dir.path(), 0..5, Durability::Always).await;
+    let files = kvs_testkit::files_below(dir.path()).into_iter();
+    for journal in files.filter(|path| path.extension().is_some_and(|it| it == "jnl")) {
+        fs::write(journal, [0; PAGE_BYTES]).unwrap();
+    }
+    let opened = Engine::Fjall.open_with(dir.path(), Durability::Always, Env::system());
+    assert!(matches!(opened, Err(DbaError::LostWrites { .. })));
+}
+
+#[tokio::test]
+async fn a_node_that_stopped_cleanly_has_lost_nothing() {
+    for engine in [Engine::Fs, Engine::RocksDb, Engine::Fjall, Engine::LevelDb] {
+        let dir = tempdir().unwrap();
+        for _ in 0..3 {
+            let store = engine.open_with(dir.path(), Durability::Interval, Env::system()).unwrap();
+            assert_eq!(store.disk().loss(), Loss::None, "{engine:?}");
+            let vital = Spans::of_kinds(&[RowKind::Meta]);
+            store.disk().keep_vital(vital, None, Spans::default()).await.unwrap();
+            let mut vote = WriteSet::default();
+            vote.row(RowKind::Meta, b"vote", b"", Some(b"1"));
+            store.vital().raw().write(vote).await.unwrap();
+            assert!(store.disk().vital_copy().is_some());
+        }
     }
 }

@@ -282,6 +282,7 @@ impl Engine for Fjall {
         self.with(wait, |database| {
             // The batch gets at least this sequence number.
             let written = database.next() + 1;
+            let unflushed = sync.then(|| database.unflushed());
             let done = self.throttle(database, writes, wait).and_then(|_permit| match sync {
                 true => self.load.syncing(|| database.write(writes, PersistMode::SyncAll)),
                 false => database.write(writes, PersistMode::Buffer),
@@ -289,8 +290,9 @@ impl Engine for Fjall {
             done.map_err(|error| self.diagnose(database, error, wait)).inspect_err(|error| {
                 self.is_disk_full_error(error);
             })?;
-            if sync {
+            if let Some(unflushed) = unflushed {
                 self.dir.synced(written);
+                unflushed.save(self.dir.data());
             }
             self.written.fetch_max(written, Ordering::Relaxed);
             let bytes = writes.bytes() as u64;

@@ -64,7 +64,8 @@ fn repair_journals(dir: &Folder) -> Result<u64> {
             Journal::read(&path, &mut expected).map_err(|it| unreadable(in_file(&path, it)))?;
         is_fresh &= journal.valid_bytes == 0 && journal.has_tail && !journal.is_broken;
         is_last_empty = journal.valid_bytes == 0;
-        has_gap |= !broken.is_empty() && !is_last_empty;
+        // No checksum covers the number of a batch, but the numbers ascend from journal to journal.
+        has_gap |= !is_last_empty && (!broken.is_empty() || journal.next < next);
         // Batches after a gap don't count.
         if broken.is_empty() {
             next = next.max(journal.next);

@@ -81,6 +81,8 @@ impl Fs {
         let keys = keys
             .and_then(|()| files.load())
             .map_err(|error| dir.problem("can't load the row files", error))?;
+        // This engine has no log, but a node takes a missing position for damage.
+        dir.synced(0);
         dir.ready()?;
         let index = RwLock::new(Index { keys, failure: None });
         let engine = Self { files, index, horizon: ExpiryHorizon::opening(), dir };

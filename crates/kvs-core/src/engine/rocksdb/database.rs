@@ -90,10 +90,9 @@ impl Database {
         self.writable.get().map(Arc::as_ref)
     }
 
-    /// Returns a handle that doesn't keep the database open.
+    /// Returns a writable handle that doesn't keep the database open.
     pub(super) fn downgrade(&self) -> Weak<DB> {
-        let readable = self.readable.lock();
-        self.writable.get().or(readable.as_ref()).map(Arc::downgrade).unwrap_or_default()
+        self.writable.get().map(Arc::downgrade).unwrap_or_default()
     }
 
     /// Returns a handle for one read. The next call may return a different one.

@@ -496,6 +496,8 @@ impl Engine for RocksDb {
     }
 
     fn verifier(&self) -> Option<Box<dyn Verifier>> {
+        // A read-only handle would keep listing the tables that its successor has compacted.
+        self.database.writable()?;
         Some(Box::new(self.file_checks()))
     }
 
