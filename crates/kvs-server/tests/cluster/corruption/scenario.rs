@@ -153,12 +153,13 @@ impl Scenario {
         self.compact();
         self.write("overlapping");
         self.damage(kind, damage);
-        let reply = self.cluster[DAMAGED].redis("RING.COMPACT");
-        // A read or a scrub may have got there first.
-        assert!(
-            reply.contains("damaged") || self.cluster[DAMAGED].log().contains("found damaged data"),
-            "{reply}"
-        );
+        // A compaction reads the table only after the log has applied the overlapping rows.
+        retry("no compaction meets the damage", || {
+            let reply = self.cluster[DAMAGED].redis("RING.COMPACT");
+            // A read or a scrub may have got there first.
+            let is_known = self.cluster[DAMAGED].log().contains("found damaged data");
+            if reply.contains("damaged") || is_known { Ok(()) } else { Err(reply) }
+        });
         self.write("later");
         self.assert_repaired();
         self.keys.truncate(self.keys.len() - 2 * KEYS);
