@@ -185,6 +185,9 @@ fn an_engine_still_syncs_and_reads_after_a_compaction_has_met_damage() {
             assert!(write(engine, 0..1).unwrap_err().is_damage());
             engine.sync(Wait::Allowed).unwrap();
         }
+        if engine.name() == "fjall" {
+            assert!(engine.stats().background_errors <= Some(2), "it is reopened at most once");
+        }
         assert!(engine.compact().unwrap_err().is_damage());
         let mut value = Vec::new();
         engine.get(&key(699), Wait::Allowed, &mut |found| value = found.to_vec()).unwrap();

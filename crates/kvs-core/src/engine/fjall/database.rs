@@ -20,8 +20,10 @@ use crate::format::stored_key::RowKind;
 pub(super) const SEALED_MEMTABLES_MAX: usize = 3;
 /// Level-0 tables in a keyspace at which fjall throttles writers.
 const L0_TABLES_MAX: usize = 20;
-/// Level-0 runs at which writers wait while a compaction runs. At five more, fjall stalls them itself.
+/// Level-0 runs at which writers wait while a compaction runs.
 const L0_RUNS_MAX: usize = 25;
+/// Level-0 runs at which fjall stalls writers itself.
+const L0_RUNS_HALT: usize = 30;
 /// fjall checks for open snapshots each time this many have been closed.
 const SNAPSHOTS_UNTIL_RELEASE: usize = 10_000;
 /// A key that no row has, since no kind is numbered 0.
@@ -247,14 +249,15 @@ impl Database {
     }
 
     /// Returns whether a keyspace of `writes` has at least `sealed_max` sealed memtables, or too many level-0 runs. The
-    /// runs count only during a compaction, because fjall starts one only after a flush.
+    /// lower limit of runs applies only during a compaction, because fjall starts one only after a flush.
     pub(super) fn is_behind(&self, writes: &WriteSet, sealed_max: usize) -> bool {
         let is_compacting = self.database.active_compactions() > 0;
+        let runs_max = if is_compacting { L0_RUNS_MAX } else { L0_RUNS_HALT };
         let kinds: BTreeSet<_> = writes.iter().filter_map(|(key, _)| key.first()).collect();
         let mut written = self.keyspaces.iter().filter(|(kind, _)| kinds.contains(&(**kind as u8)));
         written.any(|(_, keyspace)| {
             keyspace.sealed_memtable_count() >= sealed_max
-                || (is_compacting && keyspace.tree.l0_run_count() >= L0_RUNS_MAX)
+                || keyspace.tree.l0_run_count() >= runs_max
         })
     }
 

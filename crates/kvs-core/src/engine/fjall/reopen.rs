@@ -56,9 +56,10 @@ impl Fjall {
         damage.map_or(error, |cause| EngineError::read(cause).into_damage())
     }
 
-    /// Looks for a damaged file. It reads all tables of a large store only if reopening hasn't helped, although there is space.
+    /// Looks for a damaged file. It reads all tables of a large store only after a repeated failure, although there is
+    /// space. Successful writes in between prove nothing, because a compaction may take long to reach the damage.
     fn find_damage(&self) -> Option<String> {
-        let is_suspect = self.reopened.load(Ordering::Relaxed) > 0
+        let is_suspect = self.load.failures.load(Ordering::Relaxed) > 1
             && self.check_space(self.working_bytes()).is_ok();
         let depth =
             if is_suspect || !self.exceeds_cache() { Depth::Everything } else { Depth::Metadata };
