@@ -1,4 +1,4 @@
-# A cluster of three pods. docs/operating/deployment.md explains how to create the secret and apply these files.
+# A cluster of three pods. docs/operating/kubernetes.md explains how to create the secret and apply these files.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,7 +1,7 @@
 //! Declared boards: leaderboards with columns, tie rules, periods and a size limit.
 //!
 //! [`Kvs::board`](crate::Kvs::board) declares a board with its [`Rules`], and returns a [`Board`].
-//! `docs/types/boards.md` in the repository is the manual.
+//! The manual is `docs/types/boards.md` in the repository, with `periods.md` and `leagues.md` beside it.
 //!
 //! ```
 //! use kvs::Kvs;

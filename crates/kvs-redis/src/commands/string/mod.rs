@@ -365,7 +365,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write, DenyOom, Fast, Ordered, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(incrby)),
         Command::new("MGET", -2, "key…", "Returns the values of several strings, up to 32 MiB in total.",
             &[ReadOnly, Fast, ReturnsEachValue], &[key(1, &[RO, Access]).range(-1, 1)], run!(mget)),
-        Command::new("MSET", -3, "key value [key value…]", "Sets several strings, not atomically.",
+        Command::new("MSET", -3, "key value [key value…]", "Sets several strings, atomically only in databases 1 to 15.",
             &[Write, DenyOom], &[key(1, &[OW, Update]).range(-1, 2)], run!(mset)),
         Command::new("MSETNX", -3, "key value [key value…]",
             "Sets several strings atomically, unless any of the keys exists.",
