@@ -7,6 +7,7 @@ use std::time::Duration;
 use kvs_core::Result;
 use kvs_core::env::blocking;
 use kvs_core::internal::disk::Scrub;
+use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use super::DiskSupervisor;
@@ -63,10 +64,8 @@ impl<'a> Scrubber<'a> {
             let state = node.state.lock();
             (state.scrubs_requested, state.scrubs_served, state.rebuilds)
         };
-        if self.running.take_if(|pass| pass.after != (requested, rebuilds)).is_some() {
-            self.next_step = began;
-        }
-        if began < self.next_step {
+        self.running.take_if(|pass| pass.after != (requested, rebuilds));
+        if self.running.is_some() && began < self.next_step {
             return self.next_step - began;
         }
         // Some engines don't say why a compaction has failed.
@@ -86,6 +85,8 @@ impl<'a> Scrubber<'a> {
                 self.report(ended.map(drop), requested);
             }
         }
+        // The wait for a busy runtime counts as a part of the step.
+        yield_now().await;
         let slowdown = if is_urgent { URGENT_SLOWDOWN } else { SLOWDOWN };
         // A step that has met a stall says nothing about the next one.
         let pause = began.elapsed().min(Duration::from_secs(1)) * (slowdown - 1);
