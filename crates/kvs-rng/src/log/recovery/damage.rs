@@ -88,22 +88,24 @@ impl Driver {
         self.written(id).await;
     }
 
-    /// Returns the last position of a bucket's log, as far as it can be read.
-    async fn readable_tail(&self, id: Bucket) -> Position {
+    /// Returns the last position of a bucket's log, as far as it is undamaged. Returns `None` if a read fails for another reason,
+    /// because the entries may then be intact.
+    async fn readable_tail(&self, id: Bucket) -> Option<Position> {
         if let Some(bucket) = self.buckets.get(id) {
-            return bucket.lock().core.log().tail();
+            return Some(bucket.lock().core.log().tail());
         }
-        let floor = format::head(&self.rows, id).await.ok().flatten().unwrap_or_default().floor;
-        let last = self
-            .quarantine
-            .store
-            .disk()
-            .remains(format::entries_after(id, floor.seq), Order::Descending, 1)
-            .await;
-        let last = last
-            .ok()
-            .and_then(|mut rows| format::decode("entry of a log", &rows.pop()?.value).ok());
-        last.map_or(floor, |entry: Entry<Writes>| entry.position)
+        let is_transient = |it: &DbaError| matches!(it, DbaError::Engine { .. }) && !it.is_damage();
+        let floor = match format::head(&self.rows, id).await {
+            Err(error) if is_transient(&error) => return None,
+            head => head.ok().flatten().unwrap_or_default().floor,
+        };
+        let (disk, entries) = (self.quarantine.store.disk(), format::entries_after(id, floor.seq));
+        let last = match disk.remains(entries, Order::Descending, 1).await {
+            Err(error) if is_transient(&error) => return None,
+            rows => rows.ok().and_then(|mut rows| rows.pop()),
+        };
+        let last = last.and_then(|row| format::decode("entry of a log", &row.value).ok());
+        Some(last.map_or(floor, |entry: Entry<Writes>| entry.position))
     }
 }
 
@@ -145,10 +147,10 @@ impl Logs {
         self.driver.buckets.get(id).is_some_and(|bucket| bucket.now().serving().is_some())
     }
 
-    /// Returns the end of a bucket's log. It may be too low if the bucket is damaged.
-    pub(crate) async fn readable_tail(&self, id: Bucket) -> Tail {
+    /// Returns the end of a bucket's log, if it is known. It may be too low if the bucket is damaged.
+    pub(crate) async fn readable_tail(&self, id: Bucket) -> Option<Tail> {
         let is_in_doubt = self.may_have_lost(id);
-        Tail { position: self.driver.readable_tail(id).await, is_in_doubt }
+        Some(Tail { position: self.driver.readable_tail(id).await?, is_in_doubt })
     }
 
     /// Sets the damaged buckets that this node may own, because no other replica can.

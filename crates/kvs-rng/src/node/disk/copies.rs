@@ -71,7 +71,9 @@ impl DiskSupervisor {
         for &bucket in buckets.iter().filter(|it| layout.replicas(**it).contains(&self.id)) {
             // This read may be the one that finds damage.
             let tail = self.logs.readable_tail(bucket).await;
-            copies.logs.extend((!self.logs.is_damaged(bucket)).then_some((bucket, tail)));
+            copies
+                .logs
+                .extend(tail.filter(|_| !self.logs.is_damaged(bucket)).map(|it| (bucket, it)));
             let tail = Tail { position: Position::start(), is_in_doubt: !replica.is_whole(bucket) };
             copies.records.extend((!replica.is_damaged(bucket)).then_some((bucket, tail)));
         }
@@ -93,13 +95,20 @@ impl DiskSupervisor {
 
     /// Asks the other replicas of `buckets` for their copies.
     pub(super) async fn survey(&self, layout: &Layout, buckets: &Buckets) -> Survey {
-        let mut own = Vec::new();
+        let (mut own, mut without_copy) = (Vec::new(), Buckets::default());
         for &bucket in &buckets.logs {
-            own.push((bucket, Some(self.logs.readable_tail(bucket).await.position)));
+            match self.logs.readable_tail(bucket).await {
+                Some(tail) => own.push((bucket, Some(tail.position))),
+                None => without_copy.logs.extend([bucket]),
+            }
         }
         own.extend(buckets.records.iter().map(|bucket| (*bucket, None)));
-        let (all, others) =
-            (buckets.all(), layout.members().values().filter(|it| it.id != self.id));
+        // Damage can keep this node from applying the layout that removes a member, so the repair must not wait for that member.
+        let newest = self.layouts.newest();
+        let is_other = |node: NodeId| {
+            node != self.id && newest.as_ref().is_none_or(|it| it.member(node).is_some())
+        };
+        let (all, others) = (buckets.all(), layout.members().values().filter(|it| is_other(it.id)));
         let asked = Vec::from_iter(others.map(|member| {
             let shared = all.iter().copied().filter(|it| layout.replicas(*it).contains(&member.id));
             self.copies_at(member, shared.collect())
@@ -108,13 +117,13 @@ impl DiskSupervisor {
         let are_others_intact =
             replies.iter().all(|it| it.as_ref().is_some_and(|(_, it)| !it.has_damage));
         let replies = BTreeMap::from_iter(replies.into_iter().flatten());
-        let mut survey = Survey { are_others_intact, ..Survey::default() };
+        let mut survey = Survey { are_others_intact, without_copy, ..Survey::default() };
         for (bucket, tail) in own {
             let copy_at = |node: NodeId| {
                 let copies = replies.get(&node)?;
                 if tail.is_some() { &copies.logs } else { &copies.records }.get(&bucket).copied()
             };
-            let others = layout.replicas(bucket).iter().copied().filter(|node| *node != self.id);
+            let others = layout.replicas(bucket).iter().copied().filter(|node| is_other(*node));
             let has_copy = has_good_copy(
                 &Vec::from_iter(others.clone().map(copy_at)),
                 tail.unwrap_or_default(),
