@@ -4,7 +4,7 @@
 //! block cache runs on the caller's thread. One that needs the disk returns `WouldBlock`, unless the whole store fits
 //! in the block cache: each block is then read at most once, which is cheaper than switching threads. Point reads also
 //! access files on the caller's thread while they have been fast, as they are from the page cache (`read_latency`). A
-//! write blocks only if it is synced or RocksDB is stalling writers.
+//! write blocks only if it is synced, during a manual flush, or while RocksDB is stalling writers.
 //!
 //! `database` handles opening and recovery, `bulk` SST ingestion, and `filters` the layout of filters and indexes.
 //! `manifest` and `table` verify those files.
@@ -167,6 +167,8 @@ pub struct RocksDb {
     /// Whether the last write hit a full disk. RocksDB then can't sync its log, and starts a new one once there is
     /// space.
     is_full: AtomicBool,
+    /// The number of running manual flushes. They sync the manifest while they hold up all writers.
+    flushes: AtomicU32,
     manifest_synced: Synced,
     // Dropped last, so that the directory lock is held until the database is closed.
     dir: Folder,
@@ -230,6 +232,7 @@ impl RocksDb {
             write_synced,
             working_bytes,
             is_full: AtomicBool::new(false),
+            flushes: AtomicU32::new(0),
             manifest_synced: Synced::of(dir.data()),
             dir,
         };
@@ -374,6 +377,9 @@ impl Engine for RocksDb {
     }
 
     fn write(&self, writes: &WriteSet, sync: bool, wait: Wait) -> EngineResult<()> {
+        if self.flushes.load(Ordering::Relaxed) > 0 {
+            wait.may_block()?;
+        }
         let options = match (sync, wait) {
             (true, Wait::Never) => return Err(EngineError::WouldBlock),
             (true, Wait::Allowed) => &self.write_synced,
