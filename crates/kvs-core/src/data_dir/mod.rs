@@ -308,6 +308,11 @@ pub(crate) fn write_atomically(dir: &Path, name: &str, bytes: &[u8]) -> io::Resu
 pub(crate) fn is_damage(error: &io::Error) -> bool {
     use ErrorKind::{InvalidData, NotFound, UnexpectedEof};
     use rustix::io::Errno;
+    // A corrupt ext4 or XFS.
+    #[cfg(target_os = "linux")]
+    if Errno::from_io_error(error) == Some(Errno::UCLEAN) {
+        return true;
+    }
     // File systems report a wrong checksum of their own as `EBADMSG`.
     matches!(error.kind(), InvalidData | NotFound | UnexpectedEof)
         || matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG))

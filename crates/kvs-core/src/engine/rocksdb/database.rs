@@ -243,7 +243,13 @@ fn cannot_open(dir: &Folder, error: rocksdb::Error) -> DbaError {
 
 /// Returns whether a file is corrupt, missing or on a bad sector.
 pub(super) fn is_unreadable(error: &rocksdb::Error) -> bool {
-    let causes = ["Input/output error", "Bad message", "No such file", "Column family not found"];
+    let causes = [
+        "Input/output error",
+        "Bad message",
+        "Structure needs cleaning",
+        "No such file",
+        "Column family not found",
+    ];
     error.kind() == ErrorKind::Corruption || causes.iter().any(|it| error.as_ref().contains(it))
 }
 
