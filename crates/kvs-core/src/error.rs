@@ -64,6 +64,11 @@ impl Damage {
     }
 }
 
+/// The source of a read error without damage, such as too many open files, on a node whose data has other replicas.
+#[derive(Debug, Error)]
+#[error(transparent)]
+pub(crate) struct TransientRead(pub(crate) Box<dyn std::error::Error + Send + Sync>);
+
 /// An error from a store.
 ///
 /// [`outcome`](Self::outcome) tells whether anything may have changed, and [`is_retryable`](Self::is_retryable) whether
@@ -425,6 +430,7 @@ impl DbaError {
             | Self::NotOwner { .. } => true,
             Self::Ring { is_retryable, .. } => *is_retryable,
             Self::Halfway { source, .. } => source.is_retryable(),
+            Self::Engine { source, .. } if source.is::<TransientRead>() => true,
             error => error.damage().is_some_and(|damage| damage.is_replicated),
         }
     }

@@ -314,7 +314,9 @@ impl<E: Into<kvs::Error>> From<E> for ApiError {
             (kvs::Error::File(FileError::Exists { .. } | FileError::Reserved { .. }), _)
             | (_, Some(DbaError::WrongType { .. })) => StatusCode::CONFLICT,
             (_, Some(DbaError::CommandReused { .. })) => StatusCode::UNPROCESSABLE_ENTITY,
-            (_, Some(DbaError::Engine { .. } | DbaError::Poisoned { .. })) => {
+            (_, Some(DbaError::Engine { .. } | DbaError::Poisoned { .. }))
+                if !error.is_retryable() =>
+            {
                 StatusCode::INTERNAL_SERVER_ERROR
             }
             _ => generic.status,

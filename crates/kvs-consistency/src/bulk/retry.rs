@@ -26,7 +26,8 @@ impl OutageRetry {
             && (error.is_damage()
                 || matches!(
                     error,
-                    DbaError::Ring { .. }
+                    DbaError::Engine { .. }
+                        | DbaError::Ring { .. }
                         | DbaError::Quorum { .. }
                         | DbaError::NotOwner { .. }
                         | DbaError::Deadline { .. }

@@ -31,7 +31,7 @@ pub(super) async fn update(local: &dyn status::Node) {
     .set(1.0);
     let owned = kvs.clone();
     let read_storage = blocking(move || owned.iter().filter_map(Kvs::node).for_each(storage));
-    // During a stall, these metrics keep their last values.
+    // During a stall, these metrics keep their last values for a minute, and are then left out.
     let _ = unless_stalled(node, read_storage).await;
     disk_health(&node.disk());
     if let Some(status) = node.status().await {

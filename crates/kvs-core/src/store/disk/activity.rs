@@ -13,7 +13,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::Disk;
-use crate::engine::{Engine, Io};
+use crate::engine::{Engine, Io, Wait};
 use crate::env::Clock;
 use crate::error::Result;
 
@@ -21,6 +21,12 @@ use crate::error::Result;
 pub const STALLED_AFTER: Duration = Duration::from_secs(3);
 /// How often a thread observes the calls.
 const PERIOD: Duration = Duration::from_millis(250);
+/// A read of this age is a reason to probe the disk. It may also just be a large one.
+const SLOW_AFTER: Duration = Duration::from_millis(750);
+/// The size of that probe, in steps of the engine's verifier. Each reads about a megabyte at most.
+const PROBE_STEPS: usize = 8;
+/// A failed read is repeated for a minute at most, because some engines recover only with the next write.
+const RETRIES_MAX: u32 = 240;
 
 /// What a store's disk is doing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,6 +70,9 @@ pub(super) struct Activity {
     syncs: Calls,
     synced_at: Mutex<Duration>,
     is_watched: AtomicBool,
+    had_slow_read: AtomicBool,
+    /// Held during a probe of reads.
+    probing: Mutex<()>,
 }
 
 /// The running calls of one kind. The alignment gives each kind its own cache line.
@@ -108,8 +117,17 @@ impl Calls {
 
 impl Activity {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
-        let (reads, writes, syncs, is_watched) = Default::default();
-        Self { synced_at: Mutex::new(clock.monotonic()), clock, reads, writes, syncs, is_watched }
+        let (reads, writes, syncs, is_watched, had_slow_read, probing) = Default::default();
+        Self {
+            synced_at: Mutex::new(clock.monotonic()),
+            clock,
+            reads,
+            writes,
+            syncs,
+            is_watched,
+            had_slow_read,
+            probing,
+        }
     }
 
     fn calls(&self, io: Io) -> &Calls {
@@ -127,8 +145,18 @@ impl Activity {
     }
 
     /// Returns whether the last observation found a stalled call of this kind.
-    pub(super) fn is_stalled(&self, io: Io) -> bool {
+    fn is_stalled(&self, io: Io) -> bool {
         self.calls(io).is_stalled.load(Relaxed)
+    }
+
+    /// Returns whether a call that an engine expects to be quick would wait for a stalled disk.
+    pub(super) fn would_block(&self, io: Io) -> bool {
+        match io {
+            Io::Read => self.is_stalled(io),
+            // A flush holds up the writers while it syncs.
+            Io::Write => self.is_stalled(io) || self.is_stalled(Io::Sync),
+            Io::Sync => false,
+        }
     }
 
     pub(super) fn synced(&self) {
@@ -138,6 +166,7 @@ impl Activity {
     pub(super) fn observe(&self) -> DiskActivity {
         let [read, write, sync] =
             [&self.reads, &self.writes, &self.syncs].map(|calls| calls.oldest(&*self.clock));
+        self.had_slow_read.fetch_or(read >= SLOW_AFTER, Relaxed);
         let since_sync = self.clock.monotonic().saturating_sub(*self.synced_at.lock());
         DiskActivity { read, write, sync, since_sync }
     }
@@ -170,6 +199,45 @@ impl Disk<'_> {
         });
         if let Err(error) = started {
             tracing::warn!(%error, "can't start the thread that logs stalls of the disk");
+        }
+    }
+
+    /// Returns whether a slow read was observed since the last call.
+    pub fn had_slow_read(self) -> bool {
+        self.monitor.activity.had_slow_read.swap(false, Relaxed)
+    }
+
+    /// Reads a few blocks past all caches. They count as one read, so a very slow disk stalls although each of its calls returns.
+    /// Returns `false` if an earlier probe is still running.
+    pub async fn probe_reads(self) -> Result<bool> {
+        let probe = self.run("probe", |monitor| {
+            let Some(_probing) = monitor.activity.probing.try_lock() else { return Ok(false) };
+            monitor.call(Io::Read, Wait::Allowed, |engine| {
+                let mut verifier = engine.verifier();
+                // Errors are left to the scrub.
+                let step = || verifier.as_mut()?.step().ok().flatten();
+                std::iter::from_fn(step).take(PROBE_STEPS).for_each(drop);
+                Ok(true)
+            })
+        });
+        probe.await
+    }
+
+    /// Repeats the last read that has failed without damage, if there is one. All attempts count as one read, so a disk
+    /// whose reads keep failing stalls.
+    pub async fn retry_failed_read(self) {
+        let Some(key) = self.monitor.damages.failed_key.lock().take() else { return };
+        let _running = self.monitor.activity.begin(Io::Read);
+        for attempt in 0..RETRIES_MAX {
+            let key = key.clone();
+            let read = self.run("get", move |monitor| {
+                monitor.with(Wait::Allowed, |engine| engine.get(&key, Wait::Allowed, &mut |_| {}))
+            });
+            let Some(error) = read.await.err().filter(|it| !it.is_damage()) else { return };
+            if attempt == 0 {
+                tracing::warn!(%error, "a read keeps failing; retrying");
+            }
+            tokio::time::sleep(PERIOD).await;
         }
     }
 

@@ -6,13 +6,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use super::Disk;
-use super::spans::{Spans, bounds, span};
+use super::spans::{Spans, bounds, point, span};
 use crate::dba::StoredRow;
 use crate::engine::{EngineError, Io, Wait, WriteSet};
-use crate::error::{Damage, DbaError, Result};
+use crate::error::{Damage, DbaError, Result, TransientRead};
 use crate::scan::{Order, Range};
 use crate::store::stored_rows::StoredPage;
 
@@ -52,6 +52,8 @@ pub(super) struct Damages {
     /// Lets the calls to an intact store skip the lock.
     is_any: AtomicBool,
     is_replicated: AtomicBool,
+    /// The key of the last read that has failed without damage.
+    pub(super) failed_key: Mutex<Option<Vec<u8>>>,
     report: RwLock<DamageReport>,
 }
 
@@ -91,6 +93,19 @@ impl Damages {
             range.inspect(|range| add_bounded(&mut report.unreadable, range));
         });
         error
+    }
+
+    /// Records the damage that a read at `key` has met. If there are other replicas, any other error becomes retryable too.
+    pub(super) fn read_failed(&self, error: EngineError, key: &[u8]) -> EngineError {
+        match error {
+            EngineError::Failed { source, .. }
+                if !source.is::<Damage>() && self.is_replicated.load(Ordering::Relaxed) =>
+            {
+                *self.failed_key.lock() = Some(key.to_vec());
+                EngineError::read(TransientRead(source))
+            }
+            error => self.found(error, Some(point(key))),
+        }
     }
 
     /// Returns the error for a read of a lost range.

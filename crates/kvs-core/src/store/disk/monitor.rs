@@ -76,7 +76,7 @@ impl Monitor {
         work: impl FnOnce(&dyn Engine) -> EngineResult<T>,
     ) -> EngineResult<T> {
         // Engines expect some calls to be served by the page cache. On a stalled disk, those would block the runtime.
-        if wait == Wait::Never && io != Io::Sync && self.activity.is_stalled(io) {
+        if wait == Wait::Never && self.activity.would_block(io) {
             return Err(EngineError::WouldBlock);
         }
         let _running = self.activity.begin(io);
@@ -114,7 +114,7 @@ impl Monitor {
         // The start of the range stands for the damage until a scrub has located it.
         let found = |error| match error {
             EngineError::WouldBlock => error,
-            error => self.damages.found(error, Some(point(&bounds(range).0))),
+            error => self.damages.read_failed(error, &bounds(range).0),
         };
         let readable = match order {
             Order::Ascending => lost.iter().next().map(|it| span(&bounds(range).0, &bounds(&it).0)),
@@ -199,8 +199,8 @@ impl Engine for Monitor {
                 return Err(self.damages.refusal());
             }
             match engine.get(key, wait, found) {
-                Err(error) if error.is_damage() => {
-                    let error = self.damages.found(error, Some(point(key)));
+                Err(error @ EngineError::Failed { .. }) => {
+                    let error = self.damages.read_failed(error, key);
                     let visit = &mut |_: &[u8], value: &[u8]| {
                         found(value);
                         ControlFlow::Break(())

@@ -150,7 +150,7 @@ impl VitalRows {
         }
     }
 
-    /// Finishes a scan of vital rows that has met damage after `visited` rows. Returns the `error` of any other scan.
+    /// Finishes a scan of vital rows that has failed after `visited` rows. Returns the `error` of any other scan.
     pub(super) fn resume_scan(
         &self,
         error: EngineError,
@@ -158,7 +158,7 @@ impl VitalRows {
         visited: usize,
         visit: Visit<'_>,
     ) -> EngineResult<()> {
-        if !error.is_damage()
+        if matches!(error, EngineError::WouldBlock)
             || !Spans::from_iter([range.clone()]).without(&self.spans()).is_empty()
         {
             return Err(error);
@@ -251,7 +251,10 @@ impl Disk<'_> {
     ) -> Result<()> {
         let restores = trusted.is_some();
         let (mut lost, read) = (outdated, spans.clone());
-        let stored = self.run(OPERATION, move |monitor| read_rows(monitor, &read)).await;
+        let stored = match self.run(OPERATION, move |monitor| read_rows(monitor, &read)).await {
+            Err(error) if !error.is_damage() => return Err(error),
+            stored => stored,
+        };
         // An engine that has gone back in time has also undone the repairs since then.
         for rows in stored.iter().chain(trusted.iter().map(|copy| &copy.0)) {
             if let Some(row) = rows.get(LOST_KEY) {
