@@ -49,6 +49,7 @@ mod wire;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_core::Store;
@@ -279,6 +280,14 @@ impl Consensus {
     /// [stopped](ConsensusStatus::stopped).
     pub fn waits_for_disk(&self) -> Option<String> {
         self.disk.0.waits()
+    }
+
+    /// Leaves the leadership to other nodes while this node's disk has stalled. Heartbeats need no disk, so it would otherwise
+    /// remain the leader.
+    pub(crate) fn set_stalled(&self, is_stalled: bool) {
+        self.proposer.is_stalled.store(is_stalled, Ordering::Relaxed);
+        self.raft.runtime_config().heartbeat(!is_stalled);
+        self.raft.runtime_config().elect(!is_stalled);
     }
 
     /// Stops Raft and waits for its last write.

@@ -83,6 +83,8 @@ pub(crate) struct Proposer {
     waits: parking_lot::Mutex<Option<Instant>>,
     /// The id and time of the latest backup keep-alive.
     saves: parking_lot::Mutex<Option<(u64, Instant)>>,
+    /// Whether this node declines to lead, because it could not store an entry.
+    pub(super) is_stalled: AtomicBool,
 }
 
 impl Proposer {
@@ -94,8 +96,8 @@ impl Proposer {
         admission: Arc<dyn Admission>,
     ) -> Self {
         let (permits, lock) = (Semaphore::new(PROPOSALS_MAX), Mutex::new(()));
-        let (waits, saves) = (parking_lot::Mutex::default(), parking_lot::Mutex::default());
-        Self { id, raft, published, caller, admission, permits, lock, waits, saves }
+        let (waits, saves, is_stalled) = Default::default();
+        Self { id, raft, published, caller, admission, permits, lock, waits, saves, is_stalled }
     }
 
     /// Applies a change through the leader within `deadline`.
@@ -211,6 +213,9 @@ impl Proposer {
 
     /// Applies a change as the leader.
     async fn lead(&self, update: Update<'_>, deadline: Duration) -> Proposed {
+        if self.is_stalled.load(Ordering::Relaxed) {
+            return Proposed::NoLeader;
+        }
         let submitted = AtomicBool::new(false);
         match timeout(deadline, self.decide(update, &submitted)).await {
             Ok(proposed) => proposed,

@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 
 use super::layouts::LayoutManager;
 use super::link::PeerClient;
+use crate::consensus::Consensus;
 use crate::coordinator::Coordinator;
 use crate::identity::NodeId;
 use crate::log::Logs;
@@ -39,6 +40,7 @@ pub(super) struct DiskSupervisor {
     pub(super) id: NodeId,
     pub(super) store: Store,
     pub(super) client: PeerClient,
+    pub(super) consensus: Arc<Consensus>,
     pub(super) layouts: Arc<LayoutManager>,
     pub(super) coordinator: Coordinator,
     pub(super) logs: Logs,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use kvs_core::internal::disk::STALLED_AFTER;
 use tokio::time::{sleep, timeout};
 
@@ -29,6 +29,23 @@ const PROBES: u32 = 3;
 impl DiskSupervisor {
     /// Runs until the node stops.
     pub(in crate::node) async fn watch_stalls(self: Arc<Self>) {
+        join(self.step_down_in_stalls(), self.probe_suspect_reads()).await;
+    }
+
+    /// Turns reads that keep failing, or that are all very slow, into a stall.
+    async fn probe_suspect_reads(&self) {
+        let disk = self.store.disk();
+        loop {
+            sleep(PERIOD).await;
+            disk.retry_failed_read().await;
+            if disk.had_slow_read() {
+                // Only its duration matters.
+                let _ = disk.probe_reads().await;
+            }
+        }
+    }
+
+    async fn step_down_in_stalls(&self) {
         let disk = self.store.disk();
         let stall = || disk.activity().stall(STALLED_AFTER);
         loop {
@@ -53,6 +70,7 @@ impl DiskSupervisor {
     fn set_stalled(&self, is_stalled: bool) {
         self.coordinator.replica().set_stalled(is_stalled);
         self.logs.set_stalled(is_stalled);
+        self.consensus.set_stalled(is_stalled);
     }
 
     /// Waits until the disk responds, or the ring needs this node anyway.
@@ -60,7 +78,9 @@ impl DiskSupervisor {
         let mut in_a_row = 0;
         while in_a_row < PROBES {
             sleep(PROBE_PAUSE).await;
-            let should_return = self.responds().await || !self.have_substitutes().await;
+            let is_prompt = self.responds().await
+                && matches!(timeout(PROMPT, self.store.disk().probe_reads()).await, Ok(Ok(true)));
+            let should_return = is_prompt || !self.have_substitutes().await;
             in_a_row = if should_return { in_a_row + 1 } else { 0 };
         }
     }

@@ -109,9 +109,9 @@ impl<S: Status> Singleton<S> {
             let peers = peers(node);
             let rank = peers.iter().filter(|peer| **peer < node.id()).count().min(RANK_MAX);
             let rank = if has_failed { RANK_MAX + 1 + rank } else { rank };
-            if !peers.is_empty()
-                && self.silence() < node.owners().stretch(SILENCE_MAX + PERIOD * rank as u32)
-            {
+            let is_early = !peers.is_empty()
+                && self.silence() < node.owners().stretch(SILENCE_MAX + PERIOD * rank as u32);
+            if is_early || node.disk().has_stepped_down {
                 has_failed &= self.update(|status| status.error().is_some());
                 sleep(PERIOD / 2).await;
                 continue;
@@ -122,7 +122,7 @@ impl<S: Status> Singleton<S> {
             });
             has_failed = tokio::select! {
                 biased;
-                () = self.send_heartbeats() => false,
+                () = self.send_heartbeats(node) => false,
                 () = self.repeat(&attempt) => true,
             };
             let mut state = self.state.lock();
@@ -130,9 +130,9 @@ impl<S: Status> Singleton<S> {
         }
     }
 
-    /// Returns once another node has taken over.
-    async fn send_heartbeats(&self) {
-        while self.state.lock().is_active {
+    /// Returns once another node has taken over, or this one has stepped down because of its disk.
+    async fn send_heartbeats(&self, node: &Node) {
+        while !node.disk().has_stepped_down && self.state.lock().is_active {
             let status = serde_json::to_vec(&self.status()).unwrap_or_default();
             join(Self::HEARTBEATS.call_all(self.kvs.node(), &status).count(), sleep(PERIOD)).await;
         }
