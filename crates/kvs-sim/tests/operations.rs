@@ -63,3 +63,10 @@ fn logs_are_shipped_during_long_operations() {
         assert_eq!(run(scenario.with_shipping()).violations, []);
     }
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn the_followers_of_a_feed_outlast_failing_reads() {
+    let scenario = Scenario::new(2_018, None).during(&[MassExpiry, Builds]);
+    assert_eq!(run(scenario.with_bad_disk()).violations, []);
+}

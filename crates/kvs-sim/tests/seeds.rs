@@ -330,6 +330,7 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
     match rule {
         Rule::ConfirmedTime => Some(130),
         Rule::SteadyTime => Some(110),
+        Rule::EmptyJoiners => Some(15),
         Rule::LostHeads => Some(7),
         Rule::LogReserve => Some(29),
         Rule::AbandonedPops => Some(1659),
@@ -571,6 +572,22 @@ fn a_disk_with_every_fault_loses_nothing_and_replays_exactly() {
     let [first, second] = [scenario.clone(), scenario].map(survive_bad_disk);
     assert!(first.calls.done >= 50, "nothing was done: {:?}", first.calls);
     assert_eq!(first.hash, second.hash);
+}
+
+#[test]
+fn the_layout_consensus_survives_failing_reads() {
+    survive_bad_disk(Scenario::short(3_025).with_bad_disk());
+}
+
+/// The damage keeps the node from applying the layout without that member.
+#[test]
+fn a_repair_does_not_wait_for_a_removed_member() {
+    let faults = vec![
+        (2_000, Fault::Lose(0)),
+        (4_000, Fault::Disk(2, flipped(RowKind::Replica))),
+        (4_500, Fault::Remove(0)),
+    ];
+    survive_bad_disk(Scenario { nodes: 4, lasts_ms: 6_000, faults, ..Scenario::calm(1) });
 }
 
 #[test]

@@ -9,7 +9,7 @@ use kvs_core::engine::Io;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::check::Violation;
-use crate::disk::{DiskFault, Hang};
+use crate::disk::{DiskFault, Hang, ReadError};
 use crate::probes::{KEYS, Probe, Probed};
 use crate::retry::{RETRY, eventually};
 use crate::run::Driver;
@@ -35,7 +35,9 @@ impl Driver<'_> {
                 Ok(())
             });
             self.probe(served, "a bad disk is hidden within 10 s")?;
-            if matches!(fault, DiskFault::Hang(Some(hang)) if hang.affects(Io::Write)) {
+            if matches!(fault, DiskFault::Hang(Some(hang)) if hang.affects(Io::Write))
+                || matches!(fault, DiskFault::FailReads(Some(ReadError::Other)))
+            {
                 self.probe(Probe::new(expect_step_down).at(bad), "a stalled node steps down")?;
             }
         } else {
@@ -123,5 +125,6 @@ async fn expect_no_step_down(index: usize, kvs: Kvs) -> Probed {
         node.disk()
     });
     let (_, stepped_down) = join(load, stepped_down).await;
+    node.disk().stall.ok_or("no stall is reported")?;
     stepped_down.map_or(Ok(()), |disk| Err(format!("{disk:?}").into()))
 }
