@@ -12,7 +12,7 @@ use crate::load::Written;
 use crate::node::Node;
 use crate::raw::Raw;
 use crate::support::{assert_contains, basic_auth, stdout_of, write};
-use crate::until_contains;
+use crate::{until_contains, until_some, until_true};
 
 /// Enough for every bucket to have some.
 const KEYS: u64 = 64;
@@ -73,13 +73,23 @@ fn write_all(node: &Node, value: &str) {
     }
 }
 
+/// Sends a write without awaiting its reply, because the first write after an idle second waits for a sync.
+fn cause_sync(node: &Node) -> Raw {
+    Raw::send(node.addresses().resp, "RING.PUT during 1")
+}
+
+#[track_caller]
+fn assert_records(node: &Node, value: &str) {
+    let records = Written::of((0..KEYS).map(|key| (key.to_string(), value.to_owned())));
+    records.assert_readable_on(&[node.addresses().resp]);
+}
+
 #[track_caller]
 fn assert_all(nodes: &[Node], value: &str) {
-    let records = Written::of((0..KEYS).map(|key| (key.to_string(), value.to_owned())));
     for node in nodes {
         let mut client = node.client();
         (0..KEYS).for_each(|key| assert_eq!(client.retry::<String>(cmd("GET").arg(key)), value));
-        records.assert_readable_on(&[node.addresses().resp]);
+        assert_records(node, value);
     }
 }
 
@@ -132,25 +142,43 @@ fn two_nodes_serve_everything_while_the_third_disk_hangs() {
 }
 
 #[test]
+fn the_layout_gets_another_leader_while_the_first_ones_syncs_hang() {
+    let cluster = three_nodes();
+    cluster.nodes().iter().for_each(Node::wait_for_voters);
+    let leader_in = |ring: &Value| {
+        let leader = members(ring).iter().find(|it| it["role"] == "leader")?.clone();
+        cluster.nodes().iter().position(|it| leader["name"] == it.name)
+    };
+    let first = until_some("no node leads", || leader_in(&cluster[0].client().ring().ok()?));
+    let healthy = &cluster[(first + 1) % 3];
+    hang(&cluster[first], &["sync"]);
+    let _writer = cause_sync(&cluster[first]);
+    healthy.wait_for_ring("the leader stays", |it| leader_in(it).is_some_and(|it| it != first));
+    resume(&cluster[first], &["sync"]);
+    wait_until_healthy(&cluster);
+}
+
+#[test]
 fn no_node_steps_down_if_all_syncs_hang() {
     let cluster = three_nodes();
     write_all(&cluster[0], "before");
     cluster.nodes().iter().for_each(|node| hang(node, &["sync"]));
-    write_all(&cluster[0], "during");
+    let _writers = Vec::from_iter(cluster.nodes().iter().map(cause_sync));
     // By this age, each node has probed its peers.
     let is_old = |member: &Value| {
         member["disk"]["stall"].is_string()
             && member["disk"]["last_sync_age_seconds"].as_u64() >= Some(8)
     };
     cluster[0].wait_for_ring("not all disks stall", |ring| members(ring).iter().all(is_old));
-    assert_all(cluster.nodes(), "during");
     for node in cluster.nodes() {
+        assert_records(node, "before");
         assert_contains(&node.get("/readyz"), &[STALLED]);
         assert_contains(&node.get("/servez"), &["HTTP/1.1 200 "]);
         assert!(!node.log().contains("leaves its buckets"));
     }
     cluster.nodes().iter().for_each(|node| resume(node, &["sync"]));
     wait_until_healthy(&cluster);
+    assert_all(cluster.nodes(), "before");
 }
 
 #[test]
@@ -160,8 +188,9 @@ fn a_single_node_reports_hung_syncs_and_keeps_serving() {
     node.start();
     write_all(&node, "before");
     hang(&node, &["sync"]);
-    write_all(&node, "during");
+    let _writer = cause_sync(&node);
     node.wait_for_http("/readyz", "a sync has been running for");
+    assert_records(&node, "before");
     for path in ["/healthz", "/servez", "/v1/nodes"] {
         assert_contains(&node.get(path), &["HTTP/1.1 200 "]);
     }
@@ -169,7 +198,7 @@ fn a_single_node_reports_hung_syncs_and_keeps_serving() {
     assert_contains(&node.get("/metrics"), &["\nkvs_disk_stalled 1", "\nkvs_disk_stepped_down 0"]);
     resume(&node, &["sync"]);
     node.wait_for_http("/readyz", "HTTP/1.1 200 ");
-    assert_all(&[node], "during");
+    assert_all(&[node], "before");
 }
 
 #[test]
@@ -178,11 +207,20 @@ fn a_node_reports_a_write_that_blocks_its_only_worker() {
     node.add_file("--password-file", "password", "secret");
     prepare(&mut node, 1);
     node.start();
-    let mut writer = Raw::send(node.addresses().resp, "AUTH secret\r\nSET key before");
-    assert_eq!([writer.line(), writer.line()], ["+OK\r\n"; 2]);
-
-    hang(&node, &["write"]);
-    writer.write("SET key during");
+    // After an idle second, a write begins with a sync on another thread, and leaves the worker free.
+    until_true("no write blocks the worker", || {
+        let mut writer = Raw::send(node.addresses().resp, "AUTH secret\r\nSET key before");
+        assert_eq!([writer.line(), writer.line()], ["+OK\r\n"; 2]);
+        hang(&node, &["write"]);
+        writer.write("SET key during");
+        node.wait_for_http("/readyz", STALLED);
+        let is_blocked = node.get("/healthz").contains(STALLED);
+        if !is_blocked {
+            resume(&node, &["write"]);
+            node.wait_for_http("/readyz", "HTTP/1.1 200 ");
+        }
+        is_blocked
+    });
     node.wait_for_log("the disk has stalled");
     for path in ["/healthz", "/readyz", "/servez"] {
         assert_contains(&node.get(path), &["HTTP/1.1 503 ", STALLED, "has been running for"]);

@@ -1,11 +1,9 @@
 //! `kvs ring scrub`, and the scheduled scrub.
 
-use std::fs;
-
-use kvs_testkit::files_below;
 use redis::cmd;
 
 use crate::cluster::Cluster;
+use crate::corruption::files::{Damage, by_kind};
 use crate::load::Written;
 use crate::node::Node;
 use crate::support::{assert_contains, assert_fails};
@@ -25,14 +23,7 @@ fn fill_and_damage(node: &mut Node) {
     records().for_each(|(key, value)| client.retry(cmd("RING.PUT").arg(key).arg(value)));
     node.run(&["compact"]);
     node.terminate();
-    let tables = files_below(&node.data)
-        .into_iter()
-        .filter(|it| it.extension().is_some_and(|it| it == "sst"));
-    let table = tables.max_by_key(|path| fs::metadata(path).unwrap().len()).unwrap();
-    let mut bytes = fs::read(&table).unwrap();
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
-    fs::write(table, bytes).unwrap();
+    Damage::Flipped.apply(&by_kind(&node.data)["rocksdb/Replica.sst"]);
     node.start();
 }
 

@@ -79,6 +79,8 @@ fn users_hold_on_every_node_and_are_backed_up() {
     assert!(shown.contains(r#""enabled":false"#) && !shown.contains('#'), "{shown}");
     assert!(cluster.nodes().iter().all(|node| !node.log().contains("ops-secret")));
 
+    until_some("n0 still accepts the disabled user", || connect(nodes[0], &new).err());
+    until_true("the users have no checksum", || cluster[0].data.join("users.sum").exists());
     cluster.nodes_mut().iter_mut().for_each(Node::kill);
     cluster[0].start();
     assert!(requires_login(&cluster[0]));

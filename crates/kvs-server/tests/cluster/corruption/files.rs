@@ -9,7 +9,7 @@ use kvs_core::RowKind;
 use kvs_testkit::files_below;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Damage {
+pub(crate) enum Damage {
     /// One bit in the middle.
     Flipped,
     /// The second half.
@@ -21,7 +21,7 @@ impl Damage {
     pub(super) const ALL: [Self; 3] = [Self::Flipped, Self::Truncated, Self::Deleted];
 
     /// Damages the file in place, so that a process that has it open is affected too. An empty file gains the flipped byte.
-    pub(super) fn apply(self, path: &Path) {
+    pub(crate) fn apply(self, path: &Path) {
         let (bytes, file) =
             (fs::read(path).unwrap(), File::options().write(true).open(path).unwrap());
         let middle = bytes.len() / 2;
@@ -35,7 +35,7 @@ impl Damage {
 }
 
 /// Returns the largest file of each kind in `data`.
-pub(super) fn by_kind(data: &Path) -> BTreeMap<String, PathBuf> {
+pub(crate) fn by_kind(data: &Path) -> BTreeMap<String, PathBuf> {
     let mut files = files_below(data);
     files.sort_by_cached_key(|file| file.metadata().map_or(0, |it| it.len()));
     files.into_iter().map(|file| (kind(data, &file), file)).collect()

@@ -1,6 +1,6 @@
 //! A disk that corrupts synced data.
 
-mod files;
+pub(crate) mod files;
 #[cfg(all(feature = "fjall", feature = "rocksdb"))]
 mod matrix;
 #[cfg(all(feature = "fjall", feature = "rocksdb"))]
