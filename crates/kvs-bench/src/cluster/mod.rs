@@ -29,6 +29,7 @@ mod reader;
 pub(crate) mod rebalance;
 mod resp;
 mod results;
+mod scrub;
 pub(crate) mod server;
 pub(crate) mod shipping;
 mod slices;

@@ -7,7 +7,7 @@ use super::churn::{self, Queue};
 use super::comparison::{self, Column, Options, Row};
 use super::kvs::Processes;
 use super::node::Program;
-use super::{import_lag, memory_budget, peers, wakeup};
+use super::{import_lag, memory_budget, peers, scrub, wakeup};
 use crate::Result;
 use crate::report::Report;
 
@@ -53,6 +53,8 @@ enum Part {
     Memory,
     /// The lag of `kvs import --follow` at 20,000 writes a second.
     Import,
+    /// What the scrub costs a busy node.
+    Scrub,
 }
 
 const COMMANDS: [Row; 6] =
@@ -85,6 +87,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
             Part::Zset => churn::measure(Queue::SortedSet, settings.jobs, report).await,
             Part::Group => churn::measure(Queue::ConsumerGroup, settings.jobs, report).await,
             Part::Import => import_lag::measure(report).await,
+            Part::Scrub => scrub::measure(&Program::at(options.kvs()?), report).await,
             Part::Memory => {
                 let program = Program::at(options.kvs()?);
                 memory_budget::measure(&program, settings.memory_mib, report).await
