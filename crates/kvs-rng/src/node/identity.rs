@@ -77,6 +77,6 @@ async fn holds_embedded(store: &Store, is_node: bool) -> Result<bool, DbaError> 
     Ok(false)
 }
 
-fn key() -> Vec<u8> {
+pub(super) fn key() -> Vec<u8> {
     [&[RowKind::Meta as u8], KEY].concat()
 }

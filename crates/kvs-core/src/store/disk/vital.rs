@@ -8,7 +8,7 @@
 //! frame  = length of the body (u32, big endian), XXH3-64 of the body (big endian), body
 //! body   = postcard list of: stored key, and the value or nothing for a deleted row
 //!
-//! Meta "store/vital"  → the number of vital writes (u64, big endian), which shows whether the file lags behind the engine
+//! Meta "store/vital"  → the number of vital writes (u64, big endian), and the first key of the last one
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,10 +65,12 @@ impl VitalCopy {
         self.0.remove(key);
     }
 
-    /// Returns how many more vital writes the engine of `store` has than this copy, or `None` if it has fewer or can't tell.
-    pub async fn lag(&self, store: &Store) -> Option<u64> {
+    /// Returns how many more vital writes the engine of `store` has than this copy, and the first key of the last one. Returns
+    /// `None` if it has fewer or can't tell.
+    pub async fn lag(&self, store: &Store) -> Option<(u64, Vec<u8>)> {
         let stored = store.raw().get(COUNT_KEY.to_vec()).await.ok()?;
-        count(stored.as_ref()).checked_sub(count(self.0.get(COUNT_KEY)))
+        let lag = count(stored.as_ref()).checked_sub(count(self.0.get(COUNT_KEY)))?;
+        Some((lag, stored.into_iter().flatten().skip(size_of::<u64>()).collect()))
     }
 
     fn decode(file: &[u8]) -> Option<Self> {
@@ -292,7 +294,9 @@ impl Disk<'_> {
             let vital = &store.engine.vital;
             let _writing = vital.writing.lock().await;
             let next = count(vital.rows.lock().0.get(COUNT_KEY)) + 1;
-            writes.stored(COUNT_KEY, Some(&next.to_be_bytes()));
+            let first = writes.iter().next().map(|(key, _)| key).unwrap_or_default();
+            let row = [&next.to_be_bytes()[..], first].concat();
+            writes.stored(COUNT_KEY, Some(&row));
             store.apply("write", writes, true, &CallOptions::default()).await?;
             store.disk().run(OPERATION, |monitor| monitor.vital.save(monitor)).await
         }))

@@ -14,7 +14,7 @@ use super::repair::{self, INSTALL_PAUSE};
 use crate::consensus;
 use crate::layout::Layout;
 use crate::log::Logs;
-use crate::node::identity::Identity;
+use crate::node::identity::{self, Identity};
 use crate::node::{NodeError, idle_sync};
 use crate::replica::Replica;
 
@@ -77,15 +77,15 @@ async fn current_copy(store: &Store) -> Option<(VitalCopy, Option<Layout>)> {
     let mut copy = store.disk().vital_copy()?;
     copy.remove(&idle_sync::key());
     let copied = copy.to_store().await.ok()?;
-    let incarnation = |read: Result<Option<Identity>, _>| Some(read.ok()??.incarnation);
+    let starts =
+        |read: Result<Option<Identity>, _>| read.ok().flatten().map_or(0, |it| it.incarnation.0);
     // A release that keeps no copy may have run since.
-    let has_restarted =
-        incarnation(Identity::read(store).await) > incarnation(Identity::read(&copied).await);
+    let missed_starts =
+        starts(Identity::read(store).await).saturating_sub(starts(Identity::read(&copied).await));
     let is_outdated = match copy.lag(store).await {
-        Some(0) => has_restarted,
-        // A crash can keep the last write from the copy, and that write was not acknowledged. During the recovery from a
-        // loss, that write may be the new incarnation.
-        Some(1) => has_restarted && !store.has_lost_writes(),
+        // A crash or a full disk can keep the last write from the copy. That write was not acknowledged, and may be a new incarnation.
+        Some((1, key)) if key == identity::key() => missed_starts > 1,
+        Some((0 | 1, _)) => missed_starts > 0,
         lag => lag.is_some(),
     };
     if is_outdated {
