@@ -20,7 +20,7 @@
 //!
 //! # Limits
 //! A snapshot pins old data on disk. So a node holds at most four, and drops one when its reader stops sending
-//! heartbeats, when it is a day old, or when the node restarts (`registry.rs`).
+//! heartbeats, when it is a day old, when it holds up an urgent repair, or when the node restarts (`registry.rs`).
 
 mod message;
 mod read;

@@ -100,6 +100,11 @@ impl Registry {
     pub(super) fn release(&self, id: u64) {
         self.entries.lock().remove(&id);
     }
+
+    /// Drops all snapshots, as a restart would. Their backups continue with the other replicas if they can.
+    pub(in crate::node) fn release_all(&self) {
+        self.entries.lock().clear();
+    }
 }
 
 fn check_capacity(entries: &BTreeMap<u64, Entry>) -> Result<(), String> {

@@ -23,6 +23,7 @@ use kvs_core::Store;
 use kvs_macros::SendSync;
 use parking_lot::Mutex;
 
+use super::backup::Registry;
 use super::layouts::LayoutManager;
 use super::link::PeerClient;
 use crate::consensus::Consensus;
@@ -44,6 +45,7 @@ pub(super) struct DiskSupervisor {
     pub(super) layouts: Arc<LayoutManager>,
     pub(super) coordinator: Coordinator,
     pub(super) logs: Logs,
+    pub(super) snapshots: Arc<Registry>,
     pub(super) scrub_interval: Duration,
     pub(super) state: Mutex<State>,
     /// Held during each step of a repair or a scrub.

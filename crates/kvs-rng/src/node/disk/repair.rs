@@ -161,6 +161,10 @@ impl DiskSupervisor {
                     self.state.lock().rebuilds += 1;
                     break;
                 } else {
+                    // A node that can't write can't vote either, and a bucket that is in doubt elsewhere needs its vote.
+                    if self.store.disk().damage().blocks_writes {
+                        self.snapshots.release_all();
+                    }
                     self.report(
                         "the repair is waiting for a backup or a compaction to finish".to_owned(),
                     );
