@@ -50,6 +50,7 @@ impl Replica {
             lost.extend(all_lost.within(&rows::bucket_range(*bucket, None)).iter());
         }
         disk.mark_lost(&digests).await?;
+        inner.joining.forget(inner.dots.given()).await?;
         inner.start.reset(buckets, layout.buckets()).await?;
         disk.erase(&lost).await?;
         disk.unmark_lost(&lost).await?;

@@ -80,8 +80,9 @@ impl Replica {
         let has_lost = store.disk().loss() != Loss::None;
         let start =
             Start::open(node, vital.clone(), boot_id, durable, has_lost, &mut writes).await?;
+        let lost = (start.condition() == Condition::Recovering).then(|| dots.given());
+        let joining = Joining::open(vital.clone(), lost, &mut writes).await?;
         vital.write(writes).await?;
-        let joining = Joining::open(vital).await?;
         // The running marker now records the loss.
         store.forget_loss()?;
         let (raw, buckets) = (store.raw(), Buckets::new());

@@ -29,16 +29,26 @@ pub(super) struct Joining {
     /// A store handle that syncs every write.
     pub(super) raw: StoredRows,
     buckets: Mutex<BTreeSet<Bucket>>,
-    /// Some of this node's writes up to this counter were dropped by a rebalance or GC.
+    /// Some of this node's writes up to this counter were dropped by a rebalance or GC, or lost.
     forgotten: AtomicU64,
 }
 
 impl Joining {
-    pub(super) async fn open(raw: StoredRows) -> Result<Self> {
-        let forgotten = match raw.get(key()).await? {
+    /// If the node may have `lost` its writes up to a counter, it adds that to `writes`. A recovery doesn't bring back all that
+    /// were never acknowledged, so their absence proves nothing, even after the next restart.
+    pub(super) async fn open(
+        raw: StoredRows,
+        lost: Option<u64>,
+        writes: &mut WriteSet,
+    ) -> Result<Self> {
+        let mut forgotten = match raw.get(key()).await? {
             Some(value) => rows::read_number(WHAT, &value)?,
             None => 0,
         };
+        if let Some(lost) = lost.filter(|lost| *lost > forgotten) {
+            forgotten = lost;
+            writes.stored(&key(), Some(&rows::number(lost)));
+        }
         Ok(Self { raw, buckets: Mutex::default(), forgotten: AtomicU64::new(forgotten) })
     }
 
@@ -47,7 +57,7 @@ impl Joining {
         self.buckets.lock().contains(&bucket)
     }
 
-    /// Returns whether this node may have deliberately dropped its own write `counter`.
+    /// Returns whether this node knows that it may lack its own write `counter`.
     pub(super) fn may_lack(&self, counter: u64) -> bool {
         counter <= self.forgotten.load(Ordering::Acquire)
     }
