@@ -579,15 +579,19 @@ fn the_layout_consensus_survives_failing_reads() {
     survive_bad_disk(Scenario::short(3_025).with_bad_disk());
 }
 
-/// The damage keeps the node from applying the layout without that member.
 #[test]
-fn a_repair_does_not_wait_for_a_removed_member() {
-    let faults = vec![
-        (2_000, Fault::Lose(0)),
-        (4_000, Fault::Disk(2, flipped(RowKind::Replica))),
-        (4_500, Fault::Remove(0)),
-    ];
-    survive_bad_disk(Scenario { nodes: 4, lasts_ms: 6_000, faults, ..Scenario::calm(1) });
+fn a_node_that_cannot_write_is_repaired_during_a_backup() {
+    survive_bad_disk(Scenario::new(10_094, Some(3)).with_bad_disk());
+}
+
+#[test]
+fn a_damaged_node_starts_after_a_start_on_a_full_disk() {
+    survive_bad_disk(Scenario::new(10_214, Some(3)).with_bad_disk());
+}
+
+#[test]
+fn a_write_that_a_recovery_has_left_out_is_no_new_loss() {
+    survive_bad_disk(Scenario::new(10_270, Some(3)).with_bad_disk());
 }
 
 #[test]

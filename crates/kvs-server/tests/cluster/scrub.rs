@@ -2,13 +2,16 @@
 
 use redis::cmd;
 
+use crate::client::members;
 use crate::cluster::Cluster;
 use crate::corruption::files::{Damage, by_kind};
 use crate::load::Written;
 use crate::node::Node;
 use crate::support::{assert_contains, assert_fails};
+use crate::until_true;
 
 const RECORDS: u64 = 200;
+const RECORDS_TABLE: &str = "rocksdb/Replica.sst";
 const UNSCHEDULED: &[&str] = &["--scrub-interval", "0"];
 
 /// Returns records whose values compress badly, so that they fill the largest table.
@@ -17,13 +20,17 @@ fn records() -> impl Iterator<Item = (String, String)> {
     (0..RECORDS).map(move |n| (format!("record-{n}"), (100 * n..100 * (n + 1)).map(word).collect()))
 }
 
-/// Writes the records through the node, and flips a bit in its table of them.
-fn fill_and_damage(node: &mut Node) {
+/// Writes the records through the node, and into its tables.
+fn fill(node: &Node) {
     let mut client = node.client();
     records().for_each(|(key, value)| client.retry(cmd("RING.PUT").arg(key).arg(value)));
     node.run(&["compact"]);
+}
+
+fn fill_and_damage(node: &mut Node) {
+    fill(node);
     node.terminate();
-    Damage::Flipped.apply(&by_kind(&node.data)["rocksdb/Replica.sst"]);
+    Damage::Flipped.apply(&by_kind(&node.data)[RECORDS_TABLE]);
     node.start();
 }
 
@@ -47,6 +54,24 @@ fn a_scrub_waits_for_the_repair_and_fails_for_a_missing_member() {
     cluster[2].kill();
     Written::of(records()).assert_readable_on(&[cluster[1].addresses().resp]);
     assert_fails(&cluster[0].output(&["ring", "scrub"]), "n2 was not scrubbed");
+}
+
+/// The damage keeps the node from applying the layout without that member.
+#[test]
+fn a_repair_does_not_wait_for_a_removed_member() {
+    let mut cluster = Cluster::start(4, UNSCHEDULED);
+    cluster.wait_for_rebalance();
+    cluster.nodes().iter().for_each(Node::wait_for_voters);
+    fill(&cluster[1]);
+    cluster[0].wait_for_ring("some replica lags", |ring| ring["safe_to_stop"] == true);
+    cluster.remove(3).kill();
+    Damage::Truncated.apply(&by_kind(&cluster[1].data)[RECORDS_TABLE]);
+    until_true("n3 stays", || {
+        cluster.output(&["ring", "remove", "n3", "--accept-loss"]);
+        cluster[0].client().ring().is_ok_and(|ring| members(&ring).len() == 3)
+    });
+    cluster.wait_for_rebalance();
+    Written::of(records()).assert_readable_on(&cluster.resp_addrs());
 }
 
 #[test]
