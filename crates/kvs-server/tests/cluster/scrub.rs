@@ -59,9 +59,10 @@ fn a_scrub_waits_for_the_repair_and_fails_for_a_missing_member() {
 /// The damage keeps the node from applying the layout without that member.
 #[test]
 fn a_repair_does_not_wait_for_a_removed_member() {
-    let mut cluster = Cluster::start(4, UNSCHEDULED);
-    cluster.wait_for_rebalance();
+    let mut cluster = Cluster::start(3, UNSCHEDULED);
     cluster.nodes().iter().for_each(Node::wait_for_voters);
+    cluster.join("n3");
+    cluster.wait_for_rebalance();
     fill(&cluster[1]);
     cluster[0].wait_for_ring("some replica lags", |ring| ring["safe_to_stop"] == true);
     cluster.remove(3).kill();
