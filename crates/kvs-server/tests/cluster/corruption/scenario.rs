@@ -130,9 +130,11 @@ impl Scenario {
         files::by_kind(&saved(&self.cluster[DAMAGED])).into_keys().collect()
     }
 
-    fn damage(&self, kind: &str, damage: Damage) {
+    fn damage(&self, kind: &str, damage: Damage) -> PathBuf {
         eprintln!("{kind}: {damage:?}");
-        damage.apply(&files::by_kind(&self.cluster[DAMAGED].data)[kind]);
+        let file = files::by_kind(&self.cluster[DAMAGED].data)[kind].clone();
+        damage.apply(&file);
+        file
     }
 
     /// Damages a file of the stopped node, which then returns together with the node that is behind.
@@ -151,18 +153,27 @@ impl Scenario {
         start_together(self.cluster.nodes_mut());
         self.wait_until_ready();
         self.compact();
+        let saved_keys = self.keys.len();
         self.write("overlapping");
-        self.damage(kind, damage);
+        let mut table = self.damage(kind, damage);
         // A compaction reads the table only after the log has applied the overlapping rows.
         retry("no compaction meets the damage", || {
             let reply = self.cluster[DAMAGED].redis("RING.COMPACT");
             // A read or a scrub may have got there first.
             let is_known = self.cluster[DAMAGED].log().contains("found damaged data");
-            if reply.contains("damaged") || is_known { Ok(()) } else { Err(reply) }
+            if reply.contains("damaged") || is_known {
+                return Ok(());
+            }
+            // A compaction that finds the block in its cache replaces the table without meeting the damage.
+            if !table.exists() {
+                table = self.damage(kind, damage);
+                self.write("overlapping");
+            }
+            Err(reply)
         });
         self.write("later");
         self.assert_repaired();
-        self.keys.truncate(self.keys.len() - 2 * KEYS);
+        self.keys.truncate(saved_keys);
     }
 
     /// Returns a read of each entity and record, with its key.
