@@ -70,3 +70,10 @@ fn the_followers_of_a_feed_outlast_failing_reads() {
     let scenario = Scenario::new(2_018, None).during(&[MassExpiry, Builds]);
     assert_eq!(run(scenario.with_bad_disk()).violations, []);
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_node_that_restarts_while_cut_off_does_not_write_to_the_old_database() {
+    let scenario = Scenario::new(10_283, Some(3)).during(&[Move, MassExpiry, Backup, Builds]);
+    assert_eq!(run(scenario.with_bad_disk()).violations, []);
+}

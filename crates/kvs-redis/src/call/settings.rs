@@ -2,7 +2,6 @@
 //!
 //! They are a [`SharedRegister`](kvs::internal::SharedRegister). A node replies to a refresh or a fetch with its confirmed copy.
 
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -57,10 +56,10 @@ impl Server {
             let _may_time_out = timeout(FETCH_TIMEOUT, first_read).await;
             let started = Instant::now();
             loop {
-                if server.settings.get().is_none() {
+                if server.settings.confirmed().is_none() {
                     server.fetch_settings(started.elapsed() > QUORUM_WAIT).await;
                 }
-                let is_confirmed = server.confirmed_settings().is_some();
+                let is_confirmed = server.settings.confirmed().is_some();
                 sleep(if is_confirmed { POLL_INTERVAL } else { RETRY_INTERVAL }).await;
                 if let Err(error) = server.refresh_settings().await {
                     tracing::debug!(%error, "cannot read the Redis settings");
@@ -141,12 +140,7 @@ impl Server {
             false => RedisSettings::default(),
         };
         self.install(&mut delivery, settings).await;
-        self.settings.is_unconfirmed.store(false, Ordering::SeqCst);
         Ok(())
-    }
-
-    fn confirmed_settings(&self) -> Option<RedisSettings> {
-        self.settings.get().filter(|_| !self.settings.is_unconfirmed.load(Ordering::SeqCst))
     }
 
     async fn on_refresh(self: Arc<Self>) -> Option<Vec<u8>> {
@@ -155,12 +149,12 @@ impl Server {
     }
 
     fn on_fetch(&self) -> Option<Vec<u8>> {
-        Some(self.confirmed_settings()?.encode().ok()?.0)
+        Some(self.settings.confirmed()?.encode().ok()?.0)
     }
 
-    /// Takes the settings from another node or from the local replica, because their bucket has no quorum.
+    /// Takes the settings from another node, because their bucket has no quorum.
     ///
-    /// That replica may have missed a move. So until `is_overdue`, only a node that is cut off uses it, since it can't write.
+    /// If no node has them, the local replica's copy serves session reads. It may have missed a move, so other commands wait.
     async fn fetch_settings(self: &Arc<Self>, is_overdue: bool) -> Option<()> {
         let copies: Vec<_> = REDIS_SETTINGS.fetch(&self.kvs).collect().await;
         let mut stored = copies.into_iter().next().map(|(_, copy)| Raw(copy));
@@ -174,10 +168,12 @@ impl Server {
             stored =
                 self.kvs.entities().register(RedisSettings::NAME).with(options).get().await.ok()?;
         }
+        let settings = RedisSettings::decode(stored.as_ref()).ok()?;
         let mut delivery = self.settings.delivery.lock().await;
-        if self.settings.get().is_none() {
-            self.settings.is_unconfirmed.store(is_local, Ordering::SeqCst);
-            self.install(&mut delivery, RedisSettings::decode(stored.as_ref()).ok()?).await;
+        match self.settings.confirmed() {
+            Some(_) => {}
+            None if is_local => self.settings.assume(settings),
+            None => self.install(&mut delivery, settings).await,
         }
         Some(())
     }
@@ -189,9 +185,7 @@ impl Server {
     ) {
         let has_new_database = self.database_0() != settings.database;
         let was_moving = self.settings.get().is_some_and(|it| it.phase != MovePhase::Idle);
-        if self.settings.get() != Some(settings) {
-            self.settings.set(Some(settings));
-        }
+        self.settings.set(Some(settings));
         // A key that has expired doesn't move, and from now on its event belongs to the real database 0.
         let flags = Flags(settings.notifications);
         if was_moving && settings.phase == MovePhase::Idle && flags.publishes("x") {
@@ -239,8 +233,8 @@ impl Server {
 
     /// Returns the settings, or the error of a command that needs them.
     pub(crate) fn known_settings(&self) -> Result<RedisSettings, ErrorReply> {
-        self.settings.get().ok_or_else(|| {
-            ErrorReply::unavailable("this node hasn't read the ring's settings yet; retry")
+        self.settings.confirmed().ok_or_else(|| {
+            ErrorReply::unavailable("this node hasn't read the ring's settings yet; retry when a majority of their replicas is up")
         })
     }
 }

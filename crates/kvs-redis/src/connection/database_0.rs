@@ -15,7 +15,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Returns whether the client's requests need no preparation.
 pub(super) fn is_settled(client: &Client) -> bool {
-    client.server.settings.get().is_some_and(|it| {
+    client.server.settings.confirmed().is_some_and(|it| {
         it.phase == MovePhase::Idle && client.database_0.is_none_or(|known| known == it.database)
     })
 }
@@ -36,7 +36,13 @@ pub(super) async fn prepare(
         commands.retain(|(_, it, _)| {
             (it.accesses_data() || it.has_keys()) && !it.has(Flag::OnlyDatabase0)
         });
-        let settings = server.settings.get();
+        let may_be_stale = client.session.is_some()
+            && !commands.iter().any(|(_, it, request)| it.may_write(request));
+        let usable = || match server.settings.get() {
+            Some(it) if may_be_stale && it.phase == MovePhase::Idle => Some(it),
+            _ => server.settings.confirmed(),
+        };
+        let settings = usable();
         if let Some(RedisSettings { database, phase, .. }) = settings {
             if client.database_0.is_some_and(|known| known != database) {
                 continue;
@@ -57,7 +63,7 @@ pub(super) async fn prepare(
         if commands.is_empty() {
             return Ok(());
         }
-        if timeout(WAIT_MAX, server.settings.until(|it| Some(it) != settings)).await.is_err() {
+        if timeout(WAIT_MAX, server.settings.wait_for(|| usable() != settings)).await.is_err() {
             return server.known_settings().and(Err(still_moving()));
         }
     }

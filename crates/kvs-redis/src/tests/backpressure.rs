@@ -12,7 +12,7 @@ use super::*;
 use crate::connection::serve::{self, LOGIN_MAX, TRANSFER_MAX};
 
 /// Returns the client's end of an in-memory connection, and the task that serves it.
-fn connect(server: Server) -> (DuplexStream, JoinHandle<io::Result<()>>) {
+pub(super) fn connect(server: Server) -> (DuplexStream, JoinHandle<io::Result<()>>) {
     connect_to(&Arc::new(server))
 }
 
@@ -28,7 +28,11 @@ fn connect_to(server: &Arc<Server>) -> (DuplexStream, JoinHandle<io::Result<()>>
     (near, task)
 }
 
-async fn assert_reply(stream: &mut DuplexStream, bytes: impl AsRef<[u8]>, expected: &str) {
+pub(super) async fn assert_reply(
+    stream: &mut DuplexStream,
+    bytes: impl AsRef<[u8]>,
+    expected: &str,
+) {
     stream.write_all(bytes.as_ref()).await.unwrap();
     expect_bytes(stream, expected).await;
 }

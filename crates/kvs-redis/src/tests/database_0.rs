@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use kvs::Database;
 use kvs::internal::{MovePhase, REDIS_SETTINGS, RedisSettings};
 
+use super::backpressure::{assert_reply, connect};
 use super::nodes::{GROUPS, Ring};
 use super::*;
 
@@ -374,4 +375,18 @@ async fn restored_settings_apply_without_a_poll() {
     ring.nodes[0].refresh_redis_ports().await;
     assert_eq!(Raw::connect(&ring.ports[0]).await.run("RING.DATABASE").await, MOVED);
     ring.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn unconfirmed_settings_serve_only_session_reads() {
+    for (requests, replies) in [
+        ("GET k\r\n", "-UNAVAILABLE"),
+        ("READONLY\r\nSET k v\r\n", "+OK\r\n-UNAVAILABLE"),
+        ("READONLY\r\nGET k\r\n", "+OK\r\n$-1\r\n"),
+    ] {
+        let server = server(None);
+        server.settings.assume(RedisSettings::default());
+        let (mut stream, _task) = connect(server);
+        assert_reply(&mut stream, requests, replies).await;
+    }
 }
