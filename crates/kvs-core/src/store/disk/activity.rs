@@ -13,9 +13,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::Disk;
-use crate::engine::{Engine, Io, Wait};
+use crate::engine::{Engine, Io};
 use crate::env::Clock;
-use crate::error::Result;
 
 /// A disk has stalled once a call has been running for this long.
 pub const STALLED_AFTER: Duration = Duration::from_secs(3);
@@ -23,10 +22,6 @@ pub const STALLED_AFTER: Duration = Duration::from_secs(3);
 const PERIOD: Duration = Duration::from_millis(250);
 /// A read of this age is a reason to probe the disk. It may also just be a large one.
 const SLOW_AFTER: Duration = Duration::from_millis(750);
-/// The size of that probe, in steps of the engine's verifier. Each reads about a megabyte at most.
-const PROBE_STEPS: usize = 8;
-/// A failed read is repeated for a minute at most, because some engines recover only with the next write.
-const RETRIES_MAX: u32 = 240;
 
 /// What a store's disk is doing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -72,7 +67,7 @@ pub(super) struct Activity {
     is_watched: AtomicBool,
     had_slow_read: AtomicBool,
     /// Held during a probe of reads.
-    probing: Mutex<()>,
+    pub(super) probing: Mutex<()>,
 }
 
 /// The running calls of one kind. The alignment gives each kind its own cache line.
@@ -205,46 +200,6 @@ impl Disk<'_> {
     /// Returns whether a slow read was observed since the last call.
     pub fn had_slow_read(self) -> bool {
         self.monitor.activity.had_slow_read.swap(false, Relaxed)
-    }
-
-    /// Reads a few blocks past all caches. They count as one read, so a very slow disk stalls although each of its calls returns.
-    /// Returns `false` if an earlier probe is still running.
-    pub async fn probe_reads(self) -> Result<bool> {
-        let probe = self.run("probe", |monitor| {
-            let Some(_probing) = monitor.activity.probing.try_lock() else { return Ok(false) };
-            monitor.call(Io::Read, Wait::Allowed, |engine| {
-                let mut verifier = engine.verifier();
-                // Errors are left to the scrub.
-                let step = || verifier.as_mut()?.step().ok().flatten();
-                std::iter::from_fn(step).take(PROBE_STEPS).for_each(drop);
-                Ok(true)
-            })
-        });
-        probe.await
-    }
-
-    /// Repeats the last read that has failed without damage, if there is one. All attempts count as one read, so a disk
-    /// whose reads keep failing stalls.
-    pub async fn retry_failed_read(self) {
-        let Some(key) = self.monitor.damages.failed_key.lock().take() else { return };
-        let _running = self.monitor.activity.begin(Io::Read);
-        for attempt in 0..RETRIES_MAX {
-            let key = key.clone();
-            let read = self.run("get", move |monitor| {
-                monitor.with(Wait::Allowed, |engine| engine.get(&key, Wait::Allowed, &mut |_| {}))
-            });
-            let Some(error) = read.await.err().filter(|it| !it.is_damage()) else { return };
-            if attempt == 0 {
-                tracing::warn!(%error, "a read keeps failing; retrying");
-            }
-            tokio::time::sleep(PERIOD).await;
-        }
-    }
-
-    /// Syncs the store even if nothing was written, to find out whether the disk responds.
-    pub async fn probe(self) -> Result<()> {
-        self.store.syncs.written();
-        self.store.syncs.wait().await
     }
 }
 

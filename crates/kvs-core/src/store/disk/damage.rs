@@ -52,8 +52,8 @@ pub(super) struct Damages {
     /// Lets the calls to an intact store skip the lock.
     is_any: AtomicBool,
     is_replicated: AtomicBool,
-    /// The key of the last read that has failed without damage.
-    pub(super) failed_key: Mutex<Option<Vec<u8>>>,
+    /// The last read that has failed without damage.
+    pub(super) failed_read: Mutex<Option<(Range, Order)>>,
     report: RwLock<DamageReport>,
 }
 
@@ -95,16 +95,22 @@ impl Damages {
         error
     }
 
-    /// Records the damage that a read at `key` has met. If there are other replicas, any other error becomes retryable too.
-    pub(super) fn read_failed(&self, error: EngineError, key: &[u8]) -> EngineError {
+    /// Records the damage that a read of `range` has met. If there are other replicas, any other error becomes retryable too.
+    pub(super) fn read_failed(
+        &self,
+        error: EngineError,
+        range: &Range,
+        order: Order,
+    ) -> EngineError {
         match error {
             EngineError::Failed { source, .. }
                 if !source.is::<Damage>() && self.is_replicated.load(Ordering::Relaxed) =>
             {
-                *self.failed_key.lock() = Some(key.to_vec());
+                *self.failed_read.lock() = Some((range.clone(), order));
                 EngineError::read(TransientRead(source))
             }
-            error => self.found(error, Some(point(key))),
+            // The start of the range stands for the damage until a scrub has located it.
+            error => self.found(error, Some(point(&bounds(range).0))),
         }
     }
 

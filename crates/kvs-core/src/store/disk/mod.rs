@@ -14,6 +14,7 @@
 mod activity;
 mod damage;
 mod monitor;
+mod probe;
 mod rebuild;
 mod scrub;
 mod spans;

@@ -111,10 +111,9 @@ impl Monitor {
         visit: Visit<'_>,
         scan: SnapshotScan<'_>,
     ) -> EngineResult<()> {
-        // The start of the range stands for the damage until a scrub has located it.
         let found = |error| match error {
             EngineError::WouldBlock => error,
-            error => self.damages.read_failed(error, &bounds(range).0),
+            error => self.damages.read_failed(error, range, order),
         };
         let readable = match order {
             Order::Ascending => lost.iter().next().map(|it| span(&bounds(range).0, &bounds(&it).0)),
@@ -200,7 +199,7 @@ impl Engine for Monitor {
             }
             match engine.get(key, wait, found) {
                 Err(error @ EngineError::Failed { .. }) => {
-                    let error = self.damages.read_failed(error, key);
+                    let error = self.damages.read_failed(error, &point(key), Order::Ascending);
                     let visit = &mut |_: &[u8], value: &[u8]| {
                         found(value);
                         ControlFlow::Break(())
