@@ -93,6 +93,45 @@ fn a_table_remembers_a_column_of_durations() {
 }
 
 #[test]
+fn every_destination_takes_the_decimal_mark_from_the_other_columns() {
+    for (other, is_guess) in [("188.4", false), ("1:41.207", true)] {
+        let store = with_board();
+        store.write("f", format!("member;time;other\nann;28.514;{other}\n"));
+        for (name, options) in [
+            ("race", "--score time"),
+            ("l", "--as leaderboard --score time"),
+            ("z", "--as zset --score time"),
+            ("t", "--as table --key member"),
+            ("e", "--as feed --key other"),
+        ] {
+            let imported = store.kvs(&format!("import {name} f {options}"));
+            assert_eq!(imported.err.contains("is ambiguous"), is_guess, "{imported:?}");
+            let exported = store.kvs(&format!("export {name} --bare")).done();
+            assert!(exported.text().contains(":28.514"), "{name}: {}", exported.text());
+        }
+    }
+}
+
+#[test]
+fn a_feed_takes_the_date_order_from_the_other_columns() {
+    let store = Store::new();
+    store.write("f", "at,value,until\n02/03/2021,a,02/14/2021\n");
+    store.kvs("import e f --as feed --time at --value value").done();
+    let february_3 = 1_612_310_400_000_u64;
+    assert_eq!(store.kvs("export e --bare").json()[0]["time_ms"], february_3);
+}
+
+#[test]
+fn a_declared_notation_applies_to_scores_in_json() {
+    let store = Store::new();
+    store.write("f", r#"[{"member":"007","score":"1.250"}]"#);
+    store
+        .kvs("import z f --as zset --type score=number:comma --type member=integer")
+        .noted("doesn't convert that column");
+    assert_eq!(store.kvs("export z --bare").json()[0]["score"], 1250.0);
+}
+
+#[test]
 fn an_rdb_file_may_be_compressed() {
     let store = Store::new();
     store.write("dump.rdb.gz", gzip(crate::rdb::file(b"\0\x01k\x01v")));

@@ -2,7 +2,8 @@
 //!
 //! A declared type comes first, then the type that the table remembers, then the narrowest type that fits all values.
 //! The notation (decimal mark, date order) comes from an option, else from the column's own values, else from the
-//! file's other columns, else from the table. If none of these decides, a note names the guess.
+//! file's other columns, else from the table. If none of these decides, a note names the guess. The guessed decimal mark
+//! is that of the file's durations, or else the usual one for its delimiter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -121,7 +122,7 @@ impl Survey {
                 if let (Some(untyped), Some(text)) = (untyped.as_mut(), value.as_str()) {
                     untyped.add(position, name, text);
                 }
-            } else if evidence.len() < INFERRED_MAX {
+            } else if evidence.len() < INFERRED_MAX || known.scores.iter().any(|it| it == name) {
                 evidence.entry(name.to_owned()).or_default().add(position, value);
             }
         });
@@ -132,12 +133,25 @@ impl Survey {
     /// # Errors
     /// Fails if the order of dates in a key is ambiguous, because a second import couldn't replace the records.
     /// Also fails if a duration in a numeric column would be misread.
-    pub fn finish(mut self, notes: &mut Vec<String>) -> Result<Plan, String> {
+    pub fn finish(self, notes: &mut Vec<String>) -> Result<Plan, String> {
+        self.finish_for(&|_| true, notes)
+    }
+
+    /// Like [`finish`](Self::finish), for some of the columns. The others only show the file's notation.
+    pub(crate) fn finish_for(
+        mut self,
+        is_typed: &dyn Fn(&str) -> bool,
+        notes: &mut Vec<String>,
+    ) -> Result<Plan, String> {
         let all = || self.evidence.values();
         let file = Notation {
             mark: agreed(all().map(Evidence::marks)),
             order: agreed(all().map(Evidence::orders)),
         };
+        // Durations prove nothing: a spreadsheet with decimal commas keeps `2:06.349` as text.
+        let duration_mark = agreed(all().map(|it| Vec::from_iter(it.durations.mark)));
+        self.usual_mark = duration_mark.unwrap_or(self.usual_mark);
+        self.evidence.retain(|name, _| is_typed(name));
         let (mut inferred, mut warnings) = (Vec::new(), Vec::new());
         for (name, evidence) in &self.evidence {
             let known = self.known.types.get(name).map(|column| column.kind);

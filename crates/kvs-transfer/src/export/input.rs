@@ -111,7 +111,7 @@ impl Input {
     }
 
     /// Infers the types of some columns of a file that is not an export. The others keep their text. In JSON, only scores that
-    /// are strings need a type.
+    /// are strings need a type. All columns are evidence for the decimal mark and the date order, as they are for a table.
     pub(super) fn infer(
         &mut self,
         options: &ImportOptions,
@@ -123,21 +123,32 @@ impl Input {
         else {
             return Ok(());
         };
-        let scores = ranking.iter().flat_map(|it| it.scores.clone()).collect();
+        let scores: Vec<String> = ranking.iter().flat_map(|it| it.scores.clone()).collect();
         self.ranking = ranking;
         let mut read = options.read.clone();
-        if file.delimiter().is_none() {
-            read.types.clear();
+        for name in self.names.iter().flatten() {
+            if !is_typed(name) && read.types.remove(name).is_some() {
+                self.notes.push(format!(
+                    "--type names {name:?}, but this import doesn't convert that column"
+                ));
+            }
         }
+        // The scores that need no conversion, because they have neither a declared type nor a string so far.
+        let mut literal = scores.clone();
+        literal.retain(|name| !read.types.contains_key(name));
         let known = Known { scores, ..Known::default() };
         let mut survey =
             Survey::new(known, read, file.delimiter()).with_units(options.rows.durations);
-        for record in file.records() {
-            let mut record = record.map_err(|problem| self.refused(problem))?;
-            record.fields.retain(|name, value| is_typed(name) && value.is_string());
-            survey.add(record);
+        if file.header().is_none_or(|names| names.iter().any(|name| is_typed(name))) {
+            for record in file.records() {
+                let record = record.map_err(|problem| self.refused(problem))?;
+                literal.retain(|name| !record.fields.get(name).is_some_and(Value::is_string));
+                survey.add(record);
+            }
         }
-        let plan = survey.finish(&mut self.notes).map_err(|problem| self.refused(problem))?;
+        let needs_type = |name: &str| is_typed(name) && literal.iter().all(|it| it != name);
+        let plan = survey.finish_for(&needs_type, &mut self.notes);
+        let plan = plan.map_err(|problem| self.refused(problem))?;
         self.types = Some((Arc::new(plan), is_typed));
         Ok(())
     }
