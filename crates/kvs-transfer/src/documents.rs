@@ -59,7 +59,7 @@ impl Documents {
         let refused = |problem| Failure::Refused(format!("{name}: {problem}"));
         let spec = Keyed::new(&key).at(options.records.clone());
         let mut file = spec.open(source).map_err(refused)?;
-        let mut survey = Survey::new(known, options, file.delimiter()).with_units(rows.durations);
+        let mut survey = Survey::new(known, options, file.delimiter()).with_rows(rows);
         let (mut count, mut totals, mut renamed) = (0, Totals::default(), BTreeSet::new());
         for record in file.records() {
             let mut record = record.map_err(refused)?;

@@ -132,6 +132,25 @@ fn a_declared_notation_applies_to_scores_in_json() {
 }
 
 #[test]
+fn skipped_rows_decide_no_type() {
+    let store = with_board();
+    let options = "--as table --key place --type time=duration --skip-invalid";
+    store.write("f", "place,laps,time,day\n1,9,59.9,02/03/2021\nNC,3,DNF,02/14/2021\n,all,1:30,\n");
+    store.kvs(&format!("import t f {options}")).noted("skipped 2 of 3");
+    // Only a skipped row shows that the month comes first.
+    let expected = serde_json::json!({ "place": 1, "laps": 9, "time": 59.9, "day": "2021-02-03" });
+    assert_eq!(store.kvs("export t --bare").json(), [expected]);
+
+    store.write("f", r#"[{"place":2}, {"place":3,"time":"DNF"}]"#);
+    store.kvs("table put t f --skip-invalid").noted("skipped 1 of 2");
+    store.write("f", "place,time\n1,2:00:35 WR\n2,2:04:02\n");
+    store.kvs("table put t f --skip-invalid").failed(1, "is not a duration");
+
+    store.write("f", "member,time\nann,59.9\n,1:30\n");
+    store.kvs("import race f --skip-invalid").noted("skipped 1 of 2");
+}
+
+#[test]
 fn an_rdb_file_may_be_compressed() {
     let store = Store::new();
     store.write("dump.rdb.gz", gzip(crate::rdb::file(b"\0\x01k\x01v")));

@@ -33,10 +33,7 @@ impl DurationEvidence {
             first.get_or_insert_with(|| (position, example(text)));
         };
         let seconds = duration::seconds(text, Some(DurationUnits::MinutesSeconds));
-        // `+1 Lap` is no time, so its row can be skipped.
-        let is_gap = text
-            .strip_prefix('+')
-            .is_some_and(|rest| !rest.trim_end_matches('s').contains(char::is_alphabetic));
+        let is_gap = is_gap(text);
         if is_gap {
             keep(&mut self.gap);
         }
@@ -100,6 +97,17 @@ impl DurationEvidence {
         }
         Ok(())
     }
+}
+
+/// Returns whether `text` is a duration or a gap, even a malformed one.
+pub(super) fn is_time(text: &str) -> bool {
+    is_gap(text) || starts_like_duration(number::split_sign(text).1)
+}
+
+/// `+1 Lap` is no time, so its row can be skipped.
+fn is_gap(text: &str) -> bool {
+    text.strip_prefix('+')
+        .is_some_and(|rest| !rest.trim_end_matches('s').contains(char::is_alphabetic))
 }
 
 fn is_positive(text: &str) -> bool {

@@ -2,6 +2,7 @@
 //!
 //! - [`number`], `duration` and [`date`] parse the spellings of values.
 //! - `evidence` and `duration_evidence` sum up the values of a column, and `plan` decides on the types of a file.
+//! - `skip_rule` keeps the rows that an import skips out of that decision.
 //! - [`untyped`] reads CSV for tables that have records but no types.
 //! - [`query`] converts the values in queries, and `range_warning` detects ranges that are compared as strings.
 
@@ -12,6 +13,7 @@ pub mod number;
 mod plan;
 pub mod query;
 mod range_warning;
+mod skip_rule;
 #[cfg(test)]
 mod tests;
 pub mod untyped;

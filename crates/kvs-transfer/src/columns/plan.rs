@@ -14,6 +14,7 @@ use serde_json::{Map, Value};
 
 use super::duration::{self, DurationUnits};
 use super::evidence::Evidence;
+use super::skip_rule::SkipRule;
 use super::untyped::Untyped;
 use super::{convert, described, example, is_declared_numeric, is_marker, number, visit};
 use crate::invalid::InvalidRow;
@@ -70,6 +71,10 @@ pub struct Survey {
     /// The decimal mark of numbers that nothing else decides.
     usual_mark: DecimalMark,
     evidence: BTreeMap<String, Evidence>,
+    /// `None` unless invalid rows are skipped.
+    skip_rule: Option<SkipRule>,
+    /// The values of skipped rows. They decide no type, and a notation only if the imported rows leave it open.
+    skipped: BTreeMap<String, Evidence>,
 }
 
 impl Survey {
@@ -98,17 +103,38 @@ impl Survey {
         // Spreadsheets separate cells with semicolons where the comma is the decimal mark.
         let usual_mark =
             if delimiter == Some(b';') { DecimalMark::Comma } else { DecimalMark::Point };
-        Self { plan, known, options, usual_mark, evidence: BTreeMap::new() }
+        Self {
+            plan,
+            known,
+            options,
+            usual_mark,
+            evidence: BTreeMap::new(),
+            skip_rule: None,
+            skipped: BTreeMap::new(),
+        }
     }
 
-    /// Sets the units of ambiguous durations.
-    pub fn with_units(mut self, units: Option<DurationUnits>) -> Self {
-        self.plan.units = units;
+    /// Sets the units of ambiguous durations, and whether invalid rows are skipped.
+    pub fn with_rows(mut self, rows: RowOptions) -> Self {
+        self.plan.units = rows.durations;
+        self.skip_rule =
+            rows.skip_invalid.then(|| SkipRule::new(&self.known, &self.options, self.plan.is_csv));
         self
     }
 
-    pub fn add(&mut self, Record { position, mut fields }: Record) {
-        let Self { plan: Plan { nested, nulls, untyped, .. }, known, options, evidence, .. } = self;
+    pub fn add(&mut self, mut record: Record) {
+        let is_skipped = self.skip_rule.as_ref().is_some_and(|it| it.matches(&mut record.fields));
+        self.add_values(record, is_skipped);
+    }
+
+    /// Adds a row that the caller knows to be invalid.
+    pub(crate) fn add_invalid(&mut self, record: Record) {
+        self.add_values(record, self.skip_rule.is_some());
+    }
+
+    fn add_values(&mut self, Record { position, mut fields }: Record, is_skipped: bool) {
+        let Self { plan: Plan { nested, nulls, untyped, .. }, known, options, .. } = self;
+        let evidence = if is_skipped { &mut self.skipped } else { &mut self.evidence };
         each_value(&mut fields, nested, |name, value| {
             if value.as_str().is_some_and(|text| is_null(nulls, text)) {
                 *value = Value::Null;
@@ -143,13 +169,18 @@ impl Survey {
         is_typed: &dyn Fn(&str) -> bool,
         notes: &mut Vec<String>,
     ) -> Result<Plan, String> {
-        let all = || self.evidence.values();
+        // A column that only skipped rows have still needs its declared type, which makes those rows invalid.
+        for name in self.skipped.keys() {
+            self.evidence.entry(name.clone()).or_default();
+        }
+        let (imported, skipped) = (Notation::of(&self.evidence), Notation::of(&self.skipped));
         let file = Notation {
-            mark: agreed(all().map(Evidence::marks)),
-            order: agreed(all().map(Evidence::orders)),
+            mark: imported.mark.or(skipped.mark),
+            order: imported.order.or(skipped.order),
         };
+        let all = self.evidence.values().chain(self.skipped.values());
         // Durations prove nothing: a spreadsheet with decimal commas keeps `2:06.349` as text.
-        let duration_mark = agreed(all().map(|it| Vec::from_iter(it.durations.mark)));
+        let duration_mark = agreed(all.map(|it| Vec::from_iter(it.durations.mark)));
         self.usual_mark = duration_mark.unwrap_or(self.usual_mark);
         self.evidence.retain(|name, _| is_typed(name));
         let (mut inferred, mut warnings) = (Vec::new(), Vec::new());
@@ -383,6 +414,15 @@ struct Notation {
     order: Option<DateOrder>,
 }
 
+impl Notation {
+    fn of(columns: &BTreeMap<String, Evidence>) -> Self {
+        Self {
+            mark: agreed(columns.values().map(Evidence::marks)),
+            order: agreed(columns.values().map(Evidence::orders)),
+        }
+    }
+}
+
 /// Returns the candidate of all columns that have only one, if it is the same.
 fn agreed<T: Copy + PartialEq>(columns: impl Iterator<Item = Vec<T>>) -> Option<T> {
     let mut proven = columns.filter_map(|candidates| pick(&candidates, [None, None]));
@@ -485,7 +525,7 @@ impl Plan {
     }
 }
 
-fn is_null(nulls: &[String], text: &str) -> bool {
+pub(super) fn is_null(nulls: &[String], text: &str) -> bool {
     nulls.iter().any(|null| null == text.trim())
 }
 

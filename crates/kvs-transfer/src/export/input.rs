@@ -137,13 +137,17 @@ impl Input {
         let mut literal = scores.clone();
         literal.retain(|name| !read.types.contains_key(name));
         let known = Known { scores, ..Known::default() };
-        let mut survey =
-            Survey::new(known, read, file.delimiter()).with_units(options.rows.durations);
+        let mut survey = Survey::new(known, read, file.delimiter()).with_rows(options.rows);
+        let is_csv = file.delimiter().is_some();
         if file.header().is_none_or(|names| names.iter().any(|name| is_typed(name))) {
             for record in file.records() {
                 let record = record.map_err(|problem| self.refused(problem))?;
                 literal.retain(|name| !record.fields.get(name).is_some_and(Value::is_string));
-                survey.add(record);
+                if self.ranking.as_ref().is_some_and(|it| it.lacks_member(&record.fields, is_csv)) {
+                    survey.add_invalid(record);
+                } else {
+                    survey.add(record);
+                }
             }
         }
         let needs_type = |name: &str| is_typed(name) && literal.iter().all(|it| it != name);

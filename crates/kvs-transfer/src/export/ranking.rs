@@ -1,5 +1,7 @@
 //! Finds the rows of a file that can't be ranked, because they have no member or no score.
 
+use serde_json::{Map, Value};
+
 use super::row::{self, BASE64, Row};
 
 /// The columns that each row needs for a board, a leaderboard or a zset.
@@ -12,6 +14,16 @@ pub(super) struct RankingColumns {
 }
 
 impl RankingColumns {
+    /// Returns whether a record that isn't converted yet has no member.
+    pub(super) fn lacks_member(&self, fields: &Map<String, Value>, is_csv: bool) -> bool {
+        let lacks = |name: &str| match fields.get(name) {
+            None => true,
+            Some(Value::Null) => !self.has_null_member,
+            Some(value) => is_csv && value.as_str() == Some(""),
+        };
+        lacks(&self.member) && lacks(&format!("{}{BASE64}", self.member))
+    }
+
     /// Checks that `row` has a member and numbers. A result that the ranking can't hold passes, so that it stops the import
     /// later and is never skipped.
     pub(super) fn check(&self, row: &Row) -> Result<(), String> {
