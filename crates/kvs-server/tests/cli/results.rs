@@ -151,6 +151,24 @@ fn skipped_rows_decide_no_type() {
 }
 
 #[test]
+fn an_import_warns_if_the_longest_time_wins() {
+    let store = with_board();
+    store.kvs("board declare high --columns time:f64").done();
+    store.write("f", "member,score\nann,1:23.456\nbob,1:25.003\n");
+    for (arguments, warns) in [
+        ("l f --as leaderboard", true),
+        ("l f --replace", true),
+        ("high f", true),
+        ("race f --mode best", false),
+        ("z f --as zset", false),
+        ("z f --mode best", true),
+    ] {
+        let imported = store.kvs(&format!("import {arguments}")).noted("stored as seconds");
+        assert_eq!(imported.err.contains("time:f64:low"), warns, "{arguments}: {imported:?}");
+    }
+}
+
+#[test]
 fn an_rdb_file_may_be_compressed() {
     let store = Store::new();
     store.write("dump.rdb.gz", gzip(crate::rdb::file(b"\0\x01k\x01v")));

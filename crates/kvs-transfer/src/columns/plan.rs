@@ -477,6 +477,11 @@ pub struct Misfit {
 }
 
 impl Plan {
+    /// Returns whether the column `name` has durations that become seconds.
+    pub(crate) fn has_durations(&self, name: &str) -> bool {
+        self.durations.contains(name)
+    }
+
     /// Converts a record in place, and returns the values that stay as they are because they don't fit. Missing values
     /// are removed from CSV rows, and become `null` in JSON.
     pub fn convert(&self, position: Position, fields: &mut Map<String, Value>) -> Vec<Misfit> {

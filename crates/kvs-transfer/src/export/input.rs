@@ -153,6 +153,7 @@ impl Input {
         let needs_type = |name: &str| is_typed(name) && literal.iter().all(|it| it != name);
         let plan = survey.finish_for(&needs_type, &mut self.notes);
         let plan = plan.map_err(|problem| self.refused(problem))?;
+        self.notes.extend(self.ranking.iter().flat_map(|it| it.direction_warnings(&plan)));
         self.types = Some((Arc::new(plan), is_typed));
         Ok(())
     }

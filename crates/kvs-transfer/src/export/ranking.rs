@@ -1,8 +1,9 @@
-//! Finds the rows of a file that can't be ranked, because they have no member or no score.
+//! Finds the rows of a file that can't be ranked, because they have no member or no score, and times that rank backwards.
 
 use serde_json::{Map, Value};
 
 use super::row::{self, BASE64, Row};
+use crate::columns::Plan;
 
 /// The columns that each row needs for a board, a leaderboard or a zset.
 #[derive(Clone)]
@@ -11,9 +12,22 @@ pub(super) struct RankingColumns {
     /// Whether `null` is a value of the members' type.
     pub(super) has_null_member: bool,
     pub(super) scores: Vec<String>,
+    /// The scores in which the highest number wins.
+    pub(super) high_first: Vec<String>,
 }
 
 impl RankingColumns {
+    /// Returns a warning for each score in which the longest duration wins. That is right for time played, but not for a race.
+    pub(super) fn direction_warnings(&self, plan: &Plan) -> Vec<String> {
+        let warning = |name: &String| {
+            format!(
+                "the longest time in {name} counts as the best; if the shortest should win, import into a board with a \
+                 low column: kvs board declare NAME --columns time:f64:low"
+            )
+        };
+        self.high_first.iter().filter(|name| plan.has_durations(name)).map(warning).collect()
+    }
+
     /// Returns whether a record that isn't converted yet has no member.
     pub(super) fn lacks_member(&self, fields: &Map<String, Value>, is_csv: bool) -> bool {
         let lacks = |name: &str| match fields.get(name) {

@@ -6,7 +6,7 @@
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::board::{
-    self, Column, ColumnType, Mode, Number, Period, PeriodInfo, Rules, Submission, Ties,
+    self, Column, ColumnType, Direction, Mode, Number, Period, PeriodInfo, Rules, Submission, Ties,
 };
 use kvs::internal::{LeagueHistory, Placement, Restored};
 use kvs::{Board, BoardError, BoxStream, Kvs, Order, OrderedBytes};
@@ -331,10 +331,13 @@ impl Importer for Entries {
     }
 
     fn ranking(&self) -> Option<RankingColumns> {
+        let columns = self.fields.iter().zip(&self.rules.columns);
+        let high_first = columns.filter(|(_, column)| column.order == Direction::HighFirst);
         Some(RankingColumns {
             member: self.member.clone(),
             has_null_member: self.values.has_null_member(),
             scores: self.fields.clone(),
+            high_first: high_first.map(|(field, _)| field.clone()).collect(),
         })
     }
 

@@ -118,10 +118,13 @@ impl Importer for Scores {
     }
 
     fn ranking(&self) -> Option<RankingColumns> {
+        // A zset is read in either direction, but the mode `best` keeps its highest scores.
+        let is_high_first = matches!(self.kind, Kind::Leaderboard(_)) || self.mode == Mode::Best;
         Some(RankingColumns {
             member: self.member.clone(),
             has_null_member: matches!(&self.kind, Kind::Leaderboard(it) if it.has_null_member()),
             scores: vec![self.score.clone()],
+            high_first: Vec::from_iter(is_high_first.then(|| self.score.clone())),
         })
     }
 

@@ -89,7 +89,12 @@ impl Importer for Tiers {
 
     fn ranking(&self) -> Option<RankingColumns> {
         let has_null_member = self.values.has_null_member();
-        Some(RankingColumns { member: self.member.clone(), has_null_member, scores: Vec::new() })
+        Some(RankingColumns {
+            member: self.member.clone(),
+            has_null_member,
+            scores: Vec::new(),
+            high_first: Vec::new(),
+        })
     }
 
     fn parse(&mut self, mut row: Row) -> Result<MemberTier, String> {
