@@ -169,6 +169,27 @@ fn an_import_warns_if_the_longest_time_wins() {
 }
 
 #[test]
+fn gaps_without_a_colon_get_a_warning() {
+    let store = with_board();
+    let json = r#"[{"member":"ann","time":58.12}, {"member":"bob","time":"+2.45"}]"#;
+    for (file, warns) in [
+        ("member,time\nann,58.12\nbob,+2.45\n", true),
+        (json, true),
+        ("member,time\nann,0\nbob,+2.45\n", false),
+        ("member,time\nann,1.5\nbob,+2.45\ncy,-3\n", false),
+    ] {
+        store.write("f", file);
+        for command in ["import race f", "import t f --as table --key member"] {
+            let imported = store.kvs(command);
+            let found = (imported.code, imported.err.contains("looks like a gap"));
+            assert_eq!(found, (0, warns), "{file}: {imported:?}");
+        }
+    }
+    store.write("f", json.replace("+2.45", "+1:02.3"));
+    store.kvs("import race f").failed(1, "is a gap");
+}
+
+#[test]
 fn an_rdb_file_may_be_compressed() {
     let store = Store::new();
     store.write("dump.rdb.gz", gzip(crate::rdb::file(b"\0\x01k\x01v")));

@@ -3,6 +3,7 @@
 //! Such a value is a real result, possibly the winner's. So it stops an import even if invalid rows are skipped.
 
 use kvs::{ColumnType, DecimalMark};
+use serde_json::Number;
 
 use super::duration::{self, DurationUnits};
 use super::{example, number};
@@ -25,6 +26,8 @@ pub(super) struct DurationEvidence {
     /// A value such as `+22.457`, and a time that such a gap could refer to.
     gap: First,
     total: First,
+    /// Whether some value is negative, which makes `+` an ordinary sign.
+    has_negatives: bool,
 }
 
 impl DurationEvidence {
@@ -33,6 +36,8 @@ impl DurationEvidence {
             first.get_or_insert_with(|| (position, example(text)));
         };
         let seconds = duration::seconds(text, Some(DurationUnits::MinutesSeconds));
+        let (sign, digits) = number::split_sign(text);
+        self.has_negatives = self.has_negatives || sign == "-" && is_positive(digits);
         let is_gap = is_gap(text);
         if is_gap {
             keep(&mut self.gap);
@@ -59,6 +64,26 @@ impl DurationEvidence {
         if !is_gap && seconds.as_f64() > Some(0.0) {
             keep(&mut self.total);
         }
+    }
+
+    /// Adds a JSON number, which may be the total time beside gaps that are strings.
+    pub(super) fn add_number(&mut self, position: Position, number: &Number) {
+        let value = number.as_f64().unwrap_or_default();
+        self.has_negatives |= value < 0.0;
+        if value > 0.0 {
+            self.total.get_or_insert_with(|| (position, number.to_string()));
+        }
+    }
+
+    /// Returns a warning if the column `name` seems to mix totals and gaps. They may also be plain numbers.
+    pub(super) fn gap_warning(&self, name: &str) -> Option<String> {
+        let ((position, gap), (_, total)) = (self.gap.as_ref()?, self.total.as_ref()?);
+        (!self.has_negatives).then(|| {
+            format!(
+                "{position}: {gap:?} in {name} looks like a gap to {total:?}, but is not added to it; if it is a gap, \
+                 correct the file to have only totals, or only gaps"
+            )
+        })
     }
 
     /// Checks that the numeric column `name` can hold all its durations as seconds.

@@ -67,6 +67,7 @@ impl Evidence {
                 self.numbers = self.numbers.map(|count| count + 1);
                 self.has_fractions = self.has_fractions.map(|has| has || number.is_f64());
                 self.versions.is_ruled_out = true;
+                self.durations.add_number(position, number);
             }
         }
     }

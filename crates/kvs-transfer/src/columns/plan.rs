@@ -194,6 +194,9 @@ impl Survey {
                     if self.reads_durations(name, evidence, &column, &mut warnings)? {
                         self.plan.durations.insert(name.clone());
                     }
+                    if is_declared_numeric(&column) || column.kind == ColumnType::Number {
+                        warnings.extend(evidence.durations.gap_warning(name));
+                    }
                     self.plan.types.insert(name.clone(), column);
                 }
                 None if self.plan.is_csv && evidence.markers > 0 => {
