@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::codec::Bytes;
 use crate::error::Result;
@@ -98,6 +98,24 @@ pub struct IdempotentRequest {
 }
 
 impl IdempotentRequest {
+    /// Derives a request with a key of its own from this one's key and from `meaning`, the canonical form of its arguments.
+    /// Requests that spell the same arguments differently get the same alias, so they can find each other under it.
+    ///
+    /// ```
+    /// let key = kvs_core::IdempotencyKey::new("order-7")?;
+    /// let (first, retry) = (key.request(b"2"), key.request(b"2.0"));
+    /// assert_eq!(first.alias(b"two"), retry.alias(b"two"));
+    /// assert_ne!(first.alias(b"two"), first.alias(b"ten"));
+    /// # Ok::<(), kvs_core::DbaError>(())
+    /// ```
+    #[must_use]
+    pub fn alias(&self, meaning: &[u8]) -> Self {
+        let mut text = vec![0_u8];
+        text.extend(xxh3_128(&self.key.text.0).to_be_bytes());
+        text.extend(xxh3_128(meaning).to_be_bytes());
+        Self { key: KeyParts { text: Bytes(text), window_ms: self.key.window_ms }, digest: 0 }
+    }
+
     /// Replaces the text of the key, so that each caller can be given its own namespace.
     #[doc(hidden)]
     pub fn map_text(&mut self, map: impl FnOnce(&[u8]) -> Vec<u8>) {

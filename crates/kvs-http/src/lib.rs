@@ -53,7 +53,7 @@
 //! - `transactions`: atomic lists of steps. `table_records`: what they share with the routes of tables.
 //! - `jobs`: background backup, restore and compaction. `archive_dir`: the directory of backups.
 //! - `validate`: rejects input that a route would ignore. `preconditions`: conditional requests.
-//! - `idempotency`: applies a retried write once. `stored_response`: what the retry gets.
+//! - `idempotency`: applies a retried write once. `keyed_request`: recognizes the retry. `stored_response`: what the retry gets.
 //! - `listener`: accepts and limits connections. `connection`: serves one, with timeouts.
 //! - `stall_responder`: answers while a hung disk blocks the runtime.
 //! - `request_metrics`: counts and times requests.
@@ -72,6 +72,7 @@ mod events;
 mod idempotency;
 mod jobs;
 mod json;
+mod keyed_request;
 mod listener;
 mod max_age;
 mod memory_budget;

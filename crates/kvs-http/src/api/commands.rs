@@ -20,6 +20,7 @@ use crate::auth::Caller;
 use crate::connection::Peer;
 use crate::idempotency::claim::{Claim, End, NO_NAME};
 use crate::idempotency::{self, RequestKey};
+use crate::keyed_request::KeyedRequest;
 use crate::request::{JsonBody, Parameters};
 use crate::response::{ApiError, ApiResult, Json};
 use crate::route::{Needs, Route};
@@ -68,7 +69,8 @@ async fn run(
         _ => {
             let kvs =
                 app.node.kvs().ok_or_else(ApiError::starting)?.database(user.resolve(*database));
-            Claim::new(&kvs, NO_NAME, sent.key.request(line.as_bytes()), false)
+            let request = KeyedRequest::new(sent.key.request(line.as_bytes()), None);
+            Claim::new(&kvs, NO_NAME, request, false)
         }
     };
     uncancelled(call.run_claimed(claim)).await.map(Json)

@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
-use kvs::entities::IdempotentRequest;
 use kvs::env::Env;
 use kvs::{CallOptions, CommandId, DbaError, Kvs, Outcome, Value};
 use serde::{Deserialize, Serialize};
@@ -15,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::attempts::{self, Attempt};
 use super::memory::Slot;
 use crate::error::ErrorCode;
+use crate::keyed_request::KeyedRequest;
 use crate::response::{ApiError, ApiResult};
 use crate::stored_response::StoredResponse;
 
@@ -42,7 +42,7 @@ pub(super) enum State {
 
 /// Where the state of a key is stored.
 enum Storage {
-    Entity { kvs: Box<Kvs>, names: BTreeSet<Vec<u8>>, request: IdempotentRequest },
+    Entity { kvs: Box<Kvs>, names: BTreeSet<Vec<u8>>, request: KeyedRequest },
     Memory(Slot),
 }
 
@@ -56,12 +56,7 @@ pub(crate) struct Claim {
 
 impl Claim {
     /// Prepares a claim among the keys of the entity `name`, which needn't exist.
-    pub(crate) fn new(
-        kvs: &Kvs,
-        name: &str,
-        request: IdempotentRequest,
-        is_repeatable: bool,
-    ) -> Self {
+    pub(crate) fn new(kvs: &Kvs, name: &str, request: KeyedRequest, is_repeatable: bool) -> Self {
         let names = BTreeSet::from([name.into()]);
         let storage = Storage::Entity { kvs: Box::new(kvs.clone()), names, request };
         Self { storage, attempt: Attempt::begin(kvs.command_id()), is_repeatable }
@@ -163,10 +158,11 @@ impl Claim {
         };
         let (options, env, new) = (CallOptions::default(), Env::system(), &new.to_bytes()?);
         let stored = entities.transact(names.clone(), &options, &env, |step| async move {
-            let found = step.stored_reply(names, request).await?;
+            let mut request = request.clone();
+            let found = request.find_reply(&step, names).await?;
             match found.map(|bytes| State::from_bytes(&bytes)).transpose()? {
                 Some(state) if !may_replace(&state) => Ok(Some(state)),
-                _ => step.store_reply(names, request, new.clone()).await.map(|()| None),
+                _ => request.store_reply(&step, names, new.clone()).await.map(|()| None),
             }
         });
         let stored: Result<Option<State>, DbaError> = stored.await;
@@ -180,6 +176,10 @@ mod tests {
     use kvs::entities::Bytes;
 
     use super::*;
+
+    fn keyed_request() -> KeyedRequest {
+        KeyedRequest::new(IdempotencyKey::new("k").unwrap().request(b""), None)
+    }
 
     fn done() -> StoredResponse {
         StoredResponse { status: 200, body: Bytes(b"{}".to_vec()), request_digest: Some(7) }
@@ -200,7 +200,7 @@ mod tests {
     #[tokio::test]
     async fn a_repeatable_request_takes_over_from_a_dead_attempt() {
         for is_repeatable in [true, false] {
-            let (kvs, request) = (Kvs::memory(), IdempotencyKey::new("k").unwrap().request(b""));
+            let (kvs, request) = (Kvs::memory(), keyed_request());
             let [first, retry] =
                 [(); 2].map(|()| Claim::new(&kvs, "name", request.clone(), is_repeatable));
             assert_eq!(first.take().await.unwrap(), None);
@@ -221,7 +221,7 @@ mod tests {
             (None, true, ABANDONED_AFTER_MS, Ok(None)),
             (None, false, ABANDONED_AFTER_MS, Err(409)),
         ] {
-            let (kvs, request) = (Kvs::memory(), IdempotencyKey::new("k").unwrap().request(b""));
+            let (kvs, request) = (Kvs::memory(), keyed_request());
             let [first, retry] = [1_000, 1_000 + delay_ms].map(|now_ms| Claim {
                 attempt: Attempt::begin(CommandId::new(&Env::manual(now_ms, now_ms).0)),
                 ..Claim::new(&kvs, "name", request.clone(), is_repeatable)

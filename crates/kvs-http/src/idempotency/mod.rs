@@ -25,8 +25,9 @@ use kvs_frontend::access::idempotency_text;
 
 use super::app::App;
 use super::auth::Caller;
+use super::keyed_request::KeyedRequest;
 use super::operation::{Describe, Operation};
-use super::request::{Store, parameter, path_name};
+use super::request::{Store, parameter, path_name, path_names, query};
 use super::response::{ApiError, ApiResult};
 use super::route::{Needs, Route};
 use super::stored_response::StoredResponse;
@@ -108,6 +109,7 @@ impl Describe for WriteOptions {
 /// What [`once`] needs to know about its route.
 #[derive(Clone, Copy)]
 pub(super) struct WriteRoute {
+    id: &'static str,
     is_admin: bool,
     is_repeatable: bool,
 }
@@ -116,6 +118,7 @@ impl WriteRoute {
     /// Returns `None` if `route` only reads, or if its handler honours the key.
     pub(super) fn of(route: &Route) -> Option<Self> {
         (route.is_write() && !route.operation.handles_key).then(|| Self {
+            id: route.id,
             is_admin: route.needs == Needs::Admin,
             is_repeatable: route.is_repeatable,
         })
@@ -128,14 +131,28 @@ impl WriteRoute {
         };
         let target = parts.uri.path_and_query().map_or("", |target| target.as_str());
         let arguments = format!("{} {target}", parts.method).into_bytes();
-        let is_repeatable = self.is_repeatable;
+        let (meaning, is_repeatable) = (self.canonical_url(parts), self.is_repeatable);
         if self.is_admin {
-            return Ok(Some(Claim::in_memory(sent.admin_slot(app, &arguments), is_repeatable)));
+            return Ok(Some(Claim::in_memory(sent.admin_slot(app, &meaning), is_repeatable)));
         }
         let Store(kvs) = Store::from_request_parts(parts, app).await?;
         let name = path_name(parts).or_else(|| parameter(&parts.uri, "key").map(String::from));
         let name = name.as_deref().filter(|name| !name.is_empty()).unwrap_or(NO_NAME);
-        Ok(Some(Claim::new(&kvs, name, sent.key.request(&arguments), is_repeatable)))
+        let request = KeyedRequest::new(sent.key.request(&arguments), Some(meaning.as_slice()));
+        Ok(Some(Claim::new(&kvs, name, request, is_repeatable)))
+    }
+
+    /// Returns the same bytes for URLs that differ only in their escapes, in the order of their parameters, or in `db=0`.
+    fn canonical_url(self, parts: &mut Parts) -> Vec<u8> {
+        let path: Vec<String> = match path_names(parts) {
+            Ok(names) => names.iter().map(|(_, name)| name.to_owned()).collect(),
+            Err(_) => return format!("{} {}", parts.method, parts.uri).into_bytes(),
+        };
+        let mut parameters: Vec<_> = query(&parts.uri).collect();
+        parameters.retain(|(name, value)| name != "db" || value != "0");
+        // The sort is stable, because the order of one parameter's values may matter.
+        parameters.sort_by(|(one, _), (other, _)| one.cmp(other));
+        serde_json::json!([self.id, path, parameters]).to_string().into_bytes()
     }
 }
 

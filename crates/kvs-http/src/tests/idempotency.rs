@@ -108,3 +108,32 @@ async fn an_attempt_has_died_once_every_node_denies_it_or_is_down() {
     nodes[2].shutdown().await;
     kvs_testkit::eventually(has_died).await;
 }
+
+#[tokio::test]
+async fn a_retry_may_spell_its_transaction_differently() {
+    let (_directory, at) = node().await;
+    for (text, arguments, status, expected) in [
+        ("a", r#"{"key":"n","by":2}"#, 200, r#"{"sum":2}"#),
+        ("a", r#"{ "by": 2, "field": null, "key": "\u006e" }"#, 200, r#"{"sum":2}"#),
+        ("a", r#"{"key":"n","by":3}"#, 422, "already used"),
+        ("b", r#"{"key":"n","by":2}"#, 200, r#"{"sum":4}"#),
+    ] {
+        let body = [r#"{"steps":[{"increment":"#, arguments, "}]}"].concat();
+        expect(&at, ("post", "/v1/transactions", &key(text), &body), status, expected).await;
+    }
+}
+
+#[tokio::test]
+async fn a_retry_may_spell_its_url_differently() {
+    let (_directory, at) = node().await;
+    for (method, url, text, body, status, expected) in [
+        ("put", "/v1/files/logs/a.txt", "a", "one", 201, ""),
+        ("post", "/v1/files/logs/a%2Etxt", "b", " two", 200, r#"{"size":7}"#),
+        ("post", "/v1/files/logs/a.txt?db=0", "b", " two", 200, r#"{"size":7}"#),
+        ("post", "/v1/files/logs/a.txt", "b", " ten", 422, "already used"),
+        ("post", "/v1/files/logs/b.txt", "b", " two", 422, "already used"),
+        ("put", "/v1/files/logs/a.txt", "b", " two", 422, "already used"),
+    ] {
+        expect(&at, (method, url, &key(text), body), status, expected).await;
+    }
+}

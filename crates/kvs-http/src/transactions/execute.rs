@@ -6,13 +6,14 @@
 
 use std::collections::BTreeSet;
 
-use kvs::entities::{Bytes, Executor, IdempotentRequest, Unchanged};
+use kvs::entities::{Bytes, Executor, Unchanged};
 use kvs::{CallOptions, DbaError, Outcome, Value as _};
 use kvs_frontend::port::reply_buffer::{Charge, Overflow};
 
 use super::commands;
 use super::read::Reader;
 use super::steps::{Step, TransactionResults};
+use crate::keyed_request::KeyedRequest;
 use crate::response::{ApiError, ApiResult};
 use crate::stored_response::StoredResponse;
 
@@ -23,15 +24,15 @@ use crate::stored_response::StoredResponse;
 pub(super) async fn run(
     entities: &Executor,
     steps: &[Step],
-    once: Option<&IdempotentRequest>,
+    mut once: Option<KeyedRequest>,
     options: &CallOptions,
 ) -> Result<StoredResponse, DbaError> {
     let keys: BTreeSet<Vec<u8>> = steps.iter().map(|step| step.key().into()).collect();
     // This kind of transaction freezes the time, so no key expires between a condition and a write.
     let (transaction, locks) =
         entities.transaction_on_demand(keys.clone(), &Unchanged::new(), options).await?;
-    if let Some(request) = once
-        && let Some(first) = transaction.stored_reply(&keys, request).await?
+    if let Some(request) = &mut once
+        && let Some(first) = request.find_reply(&transaction, &keys).await?
     {
         let Some(_charge) = Charge::of(first.len()) else {
             return Ok(ApiError::from_outcome(&Overflow::NoMemory, Outcome::Unknown, true).into());
@@ -55,7 +56,7 @@ pub(super) async fn run(
         }
     };
     if let Some(request) = once {
-        transaction.store_reply(&keys, request, response.to_bytes()?).await?;
+        request.store_reply(&transaction, &keys, response.to_bytes()?).await?;
     }
     transaction.commit().await?;
     Ok(response)

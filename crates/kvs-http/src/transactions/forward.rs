@@ -11,8 +11,9 @@ use kvs::{CallOptions, Database, DbaError, Kvs};
 use kvs_frontend::port::owners::{Owners, reroute, should_reroute};
 use serde::{Deserialize, Serialize};
 
-use super::execute;
 use super::steps::{self, Step};
+use super::{canonical, execute};
+use crate::keyed_request::KeyedRequest;
 use crate::response::{ApiError, ApiResult};
 use crate::stored_response::StoredResponse;
 
@@ -25,6 +26,13 @@ pub(crate) struct Message {
     /// The body of the request.
     pub(crate) json: Bytes,
     pub(crate) once: Option<IdempotentRequest>,
+}
+
+impl Message {
+    fn keyed_request(&self) -> Option<KeyedRequest> {
+        let request = self.once.clone()?;
+        Some(KeyedRequest::new(request, canonical::encode(&self.json.0).as_deref()))
+    }
 }
 
 /// A port's membership in the region. The node runs forwarded transactions until this is dropped.
@@ -49,8 +57,8 @@ pub(crate) async fn run(
     steps: &[Step],
     message: Message,
 ) -> ApiResult<StoredResponse> {
-    let (options, once) = (CallOptions::default(), message.once.clone());
-    let run_here = || execute::run(entities, steps, once.as_ref(), &options);
+    let options = CallOptions::default();
+    let run_here = || execute::run(entities, steps, message.keyed_request(), &options);
     if let Some((Forwarding { owners, .. }, first)) = forwarding.zip(steps.first()) {
         let key = message.database.qualify(first.key().as_bytes());
         if owners.region.is_here(&key) {
@@ -60,7 +68,8 @@ pub(crate) async fn run(
             }
         }
         // The region finds the current owner, and retries until its deadline.
-        let reply = owners.forward(&key, message, &options).await.map_err(DbaError::from)?;
+        let reply =
+            owners.forward(&key, message.clone(), &options).await.map_err(DbaError::from)?;
         if let Some(response) = reply.flatten() {
             return Ok(response);
         }
@@ -81,14 +90,13 @@ impl Handler for Receiver {
 
     /// The locks order the transactions, so the next one needn't wait for this one's commit.
     async fn handle(&self, (): &mut (), message: Message, call: &Call) -> Handled<Self::Reply> {
-        let Message { database, json, once } = message;
         // The port may have stopped, or the sender may know newer steps.
-        let (Some(entities), Ok(steps)) = (self.0.upgrade(), steps::parse(&json.0)) else {
+        let (Some(entities), Ok(steps)) = (self.0.upgrade(), steps::parse(&message.json.0)) else {
             return Handled::Now(None);
         };
-        let (entities, options) = (entities.database(database), call.options());
+        let (entities, options) = (entities.database(message.database), call.options());
         Handled::Later(Box::pin(uncancelled(async move {
-            match execute::run(&entities, &steps, once.as_ref(), &options).await {
+            match execute::run(&entities, &steps, message.keyed_request(), &options).await {
                 Ok(response) => Ok(Some(response)),
                 Err(error) if should_reroute(&error) => Err(reroute(error)),
                 Err(error) => Ok(Some(ApiError::from(error).into())),

@@ -2,8 +2,9 @@
 //!
 //! The node that receives a request parses its [`steps`], and [`forward`]s it to the owner of its keys. The owner [`execute`]s the
 //! steps in one transaction of the store. [`commands`] maps each step to the typed handles, and [`read`] finds the values for reads
-//! and [`condition`]s.
+//! and [`condition`]s. A retry is recognized by its [`canonical`] form.
 
+mod canonical;
 mod commands;
 mod condition;
 mod execute;
