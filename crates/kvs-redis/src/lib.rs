@@ -38,8 +38,9 @@
 //! # Differences from Redis
 //! By default, strings are entities: the commands on one key are linearizable, and need a majority of the key's
 //! replicas. With [`RedisStrings::Ring`], strings are leaderless records, and commands that need a total order (such as
-//! `INCR` and `SET … NX`) are rejected. `RING.*` commands always use records. In database 0, `MSET` and `DEL` are not
-//! atomic across keys, and pipelined commands run in order only if they share a key. Databases 1 to 15 have neither limit.
+//! `INCR` and `SET … NX`) are rejected. `RING.*` commands always use records. In database 0, `MSET` and `DEL` are
+//! atomic only on one node or with one hash tag, and pipelined commands run in order only if they share a key.
+//! Databases 1 to 15 have neither limit.
 //!
 //! Strings and records are binary-safe. Feed entries, sorted set elements and leaderboard members are UTF-8, as in the
 //! CLI.

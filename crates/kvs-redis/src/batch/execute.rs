@@ -54,7 +54,7 @@ impl Batch {
         }
     }
 
-    /// Executes the batch locally although another node owns its keys. Such a transaction can conflict, and is retried
+    /// Executes the batch locally even if another node owns its keys. Such a transaction can conflict, and is retried
     /// for up to `retry_for`.
     pub(super) async fn execute_on_remote_keys(
         &self,

@@ -21,6 +21,9 @@ use crate::wire::{Detail, ErrorReply, Response};
 const TARGET: &str = "kvs::resp::exec";
 /// The name of the sharding region.
 const REGION: &str = "redis";
+/// The most keys of a batch that has a fallback, if their owner has no Redis port. Each key then takes a round trip that
+/// repeats the earlier writes.
+const REMOTE_KEYS_MAX: usize = 100;
 
 /// [`run`], as a server's [`run_batch`](Server::run_batch).
 pub(crate) fn run_for_handler<'a>(
@@ -75,6 +78,11 @@ async fn attempt(batch: &mut Batch, server: &Arc<Server>, options: &CallOptions)
     let Some((owners, Bytes(first))) = server.peers.owners.get().zip(first) else {
         return batch.execute(server, options).await?;
     };
+    if options.has_fallback && !server.has_peers() && owners.region.is_here(first) {
+        // Retry here, because the region would drop that option.
+        let retry_for = owners.region.deadline(options);
+        return batch.execute_on_remote_keys(server, options, retry_for).await;
+    }
     if owners.region.is_here(first)
         && let Ok(result) = batch.execute(server, options).await
     {
@@ -101,6 +109,10 @@ async fn forward(
     within.fails_if_fenced = options.fails_if_fenced;
     let reply = owners.forward(first, batch.clone(), &within).await;
     let error = match reply.map(|reply| reply.and_then(|Raw(it)| decode(it))) {
+        Ok(None) if options.has_fallback && batch.keys.len() > REMOTE_KEYS_MAX => {
+            ErrorReply::new("ERR too many keys for a remote transaction; nothing was changed")
+                .with_detail(Detail::TooLarge)
+        }
         Ok(None) => return batch.execute_on_remote_keys(server, options, retry_for).await,
         Ok(Some(Err(error))) => return Err(error),
         Ok(Some(Ok(replies))) => match advance_session(first, server, options).await {

@@ -10,7 +10,7 @@ use kvs_frontend::port::owners;
 use serde::{Deserialize, Serialize};
 
 use super::context::Call;
-use crate::wire::{ErrorReply, Protocol, Request, Response};
+use crate::wire::{Detail, ErrorReply, Protocol, Request, Response};
 
 /// Maximum total size of a transaction's replies.
 const REPLIES_BYTES_MAX: usize = VALUE_BYTES_MAX;
@@ -114,7 +114,8 @@ pub(crate) fn check_replies(bytes: usize) -> Result<(), ErrorReply> {
     if bytes > REPLIES_BYTES_MAX {
         return Err(ErrorReply::new(format!(
             "ERR the transaction's replies exceed {REPLIES_BYTES_MAX} bytes; nothing was changed"
-        )));
+        ))
+        .with_detail(Detail::RepliesTooLarge));
     }
     Ok(())
 }

@@ -53,6 +53,8 @@ pub(crate) enum Flag {
     OtherDatabases,
     /// Gets a transaction of its own if it isn't in one, because its handler takes several steps.
     Atomic,
+    /// Gets a transaction in database 0 if one can hold its keys, and otherwise handles each key separately.
+    AtomicIfPossible,
     /// Begins the transactions that it needs, because it may use another database or build a large result.
     OwnTransactions,
     /// Compares its key before and after the write to find its events, so it needs a transaction while they are on.

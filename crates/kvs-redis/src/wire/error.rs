@@ -69,6 +69,8 @@ pub(crate) enum Detail {
     Limit,
     /// Like `Limit`, for the size of a transaction. Some commands can then build their result outside one.
     TooLarge,
+    /// A transaction was discarded because of the size of its replies.
+    RepliesTooLarge,
     /// Nothing was changed, because a large command is using one of the keys.
     Fenced,
     /// The owner of the keys can't run a command that another node has sent. Nothing was changed.

@@ -106,6 +106,8 @@ fn decode_error(text: String) -> ErrorReply {
         Detail::KeyReused
     } else if [UNSUPPORTED, UNKNOWN_COMMAND].contains(&error) {
         Detail::Unsupported
+    } else if error.starts_with("ERR the transaction's replies exceed") {
+        Detail::RepliesTooLarge
     } else if error.starts_with(TIMED_OUT) {
         Detail::RanTooLong
     } else if decoded.code() == ErrorCode::Unavailable && error.contains(FENCED) {

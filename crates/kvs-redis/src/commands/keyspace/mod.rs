@@ -79,14 +79,14 @@ pub(crate) const COMMANDS: Group = Group {
     name: "generic",
     commands: &[
         Command::new("DEL", -2, "key…", "Deletes keys of any type and returns how many existed.",
-            &[Write], &[key(1, &[RM, Delete]).range(-1, 1)], run!(del)),
+            &[Write, AtomicIfPossible], &[key(1, &[RM, Delete]).range(-1, 1)], run!(del)),
         Command::new("EXISTS", -2, "key…", "Returns how many of the keys exist.",
-            &[ReadOnly, Fast, ReturnsKeyCount], &[key(1, &[RO]).range(-1, 1)], run!(exists)),
+            &[ReadOnly, Fast, ReturnsKeyCount, AtomicIfPossible], &[key(1, &[RO]).range(-1, 1)], run!(exists)),
         Command::new("TOUCH", -2, "key…", "Returns how many of the keys exist, like EXISTS.",
-            &[ReadOnly, Fast, ReturnsKeyCount], &[key(1, &[RO]).range(-1, 1)], run!(exists)),
+            &[ReadOnly, Fast, ReturnsKeyCount, AtomicIfPossible], &[key(1, &[RO]).range(-1, 1)], run!(exists)),
         Command::new("TYPE", 2, "key", "Returns the type of a key.",
             &[ReadOnly, Fast], &[key(1, &[RO])], run!(type_of)),
         Command::new("UNLINK", -2, "key…", "Deletes keys, like DEL.",
-            &[Write, Fast], &[key(1, &[RM, Delete]).range(-1, 1)], run!(del)),
+            &[Write, Fast, AtomicIfPossible], &[key(1, &[RM, Delete]).range(-1, 1)], run!(del)),
     ],
 };

@@ -7,6 +7,7 @@
 //! a transaction, and only then reaches its handler. A [split](Handler::Split) handler chooses its own transactions,
 //! and has a second function that runs in them.
 
+mod atomic;
 mod checks;
 
 use std::future::ready;
@@ -36,6 +37,18 @@ pub(crate) fn run(command: &'static Command, call: Call, request: Request) -> Re
     }
     if is_standalone && command.has_for(Flag::Atomic, &request) {
         return Box::pin(async move { call.run_in_transaction(request, None).await });
+    }
+    if is_standalone && atomic::is_possible(command, &call, &request) {
+        return Box::pin(async move {
+            if let Some(reply) = atomic::try_transaction(&call, request.clone()).await {
+                return reply;
+            }
+            let recorder = Recorder::new(&call, command, &request);
+            match recorder {
+                Some(recorder) => Box::pin(recorder.run(handler, call, request)).await,
+                None => handler(call, request).await,
+            }
+        });
     }
     let Some(recorder) = Recorder::new(&call, command, &request) else {
         return handler(call, request);

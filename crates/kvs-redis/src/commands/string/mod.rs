@@ -182,7 +182,7 @@ async fn getdel(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// `MSET key value [key value …]`. Not atomic: each key is set separately.
+/// `MSET key value [key value …]`
 async fn mset(call: &mut Call, request: Request) -> CommandResult {
     let mut arguments = request.into_iter().skip(1);
     // If a key repeats, its last value wins.
@@ -364,9 +364,9 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("INCRBY", 3, "key increment", "Adds to an integer.",
             &[Write, DenyOom, Fast, Ordered, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(incrby)),
         Command::new("MGET", -2, "key…", "Returns the values of several strings, up to 32 MiB in total.",
-            &[ReadOnly, Fast, ReturnsEachValue], &[key(1, &[RO, Access]).range(-1, 1)], run!(mget)),
-        Command::new("MSET", -3, "key value [key value…]", "Sets several strings, atomically only in databases 1 to 15.",
-            &[Write, DenyOom], &[key(1, &[OW, Update]).range(-1, 2)], run!(mset)),
+            &[ReadOnly, Fast, ReturnsEachValue, AtomicIfPossible], &[key(1, &[RO, Access]).range(-1, 1)], run!(mget)),
+        Command::new("MSET", -3, "key value [key value…]", "Sets several strings, atomically if one transaction can hold them.",
+            &[Write, DenyOom, AtomicIfPossible], &[key(1, &[OW, Update]).range(-1, 2)], run!(mset)),
         Command::new("MSETNX", -3, "key value [key value…]",
             "Sets several strings atomically, unless any of the keys exists.",
             &[Write, DenyOom, Ordered, Atomic], &[key(1, &[OW, Insert]).range(-1, 2)], run!(msetnx)),

@@ -39,7 +39,7 @@ impl Participant {
 }
 
 impl Entities {
-    /// Returns one of `names` for each bucket other than `bucket`.
+    /// Returns one of `names` for each bucket other than `bucket`. Raises the join warning, unless the caller `has_fallback`.
     ///
     /// # Errors
     /// [`DbaError::Apart`] unless this node is the only replica of all the buckets.
@@ -47,6 +47,7 @@ impl Entities {
         &self,
         bucket: &BucketLog,
         names: &BTreeSet<Arc<[u8]>>,
+        has_fallback: bool,
     ) -> Result<BTreeMap<Bucket, Arc<[u8]>>> {
         let Some(layout) = self.driver.layouts.current() else { return Ok(BTreeMap::new()) };
         let mut other_buckets: BTreeMap<_, _> =
@@ -62,7 +63,7 @@ impl Entities {
                 let [name, other] = [&first, other].map(|name| name.escape_ascii().to_string());
                 Err(DbaError::Apart { name, other })
             }
-            Some(_) if !names.iter().any(is_exempt) => {
+            Some(_) if !has_fallback && !names.iter().any(is_exempt) => {
                 self.join_warning.raise();
                 Ok(other_buckets)
             }
@@ -93,7 +94,7 @@ impl Entities {
         guard: &mut CommandGuard,
         names: &BTreeSet<Arc<[u8]>>,
     ) -> Result<()> {
-        let mut others = self.other_buckets(&guard.bucket, names)?;
+        let mut others = self.other_buckets(&guard.bucket, names, false)?;
         others.retain(|id, _| guard.participants.iter().all(|part| part.bucket.id != *id));
         let added = self.acquire_buckets(others, guard.until).await?;
         guard.participants.extend(added);

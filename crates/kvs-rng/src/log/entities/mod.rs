@@ -354,7 +354,7 @@ impl capability::Transactions for Entities {
         };
         names.iter().try_for_each(|name| check_partition(name))?;
         let mut bucket = self.driver.bucket_of(&name).await?;
-        let other_buckets = self.other_buckets(&bucket, &names)?;
+        let other_buckets = self.other_buckets(&bucket, &names, options.has_fallback)?;
         let slot = CommandSlot::new(&bucket)?;
         // Locks are taken in order, so release any that the pipeline's previous command has left.
         drop(options.pending.as_ref().and_then(|pending| pending.take_lock(&name)));
