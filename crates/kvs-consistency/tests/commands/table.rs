@@ -58,7 +58,7 @@ async fn local_and_remote_tables_return_the_same_results() {
     assert!(answers[0].contains("there is no table"));
     assert_eq!(answers[1..4], ["true", "false", "2"]);
     assert_eq!(answers[7..10], ["true", "1", "true"]);
-    assert!(answers.iter().any(|answer| answer.contains("7 has the same name")));
+    assert!(answers.iter().any(|answer| answer.contains("another record has the same name")));
     for setup in others {
         assert_eq!(play(&setup.entities).await.unwrap(), answers);
         assert_eq!(setup.rows().await, local.rows().await);

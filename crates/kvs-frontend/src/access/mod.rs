@@ -12,8 +12,8 @@ pub mod tls;
 pub mod token;
 pub mod users;
 
-use kvs::Database;
 use kvs::board::Rules;
+use kvs::{Database, TableError};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::access::users::{Denied, Right, User};
@@ -56,6 +56,20 @@ pub fn is_internal(key: &[u8]) -> bool {
 /// Returns whether [`check_key`] lets the user read `key`.
 pub fn may_read(user: &User, database: Database, key: &[u8]) -> bool {
     check_key(user, Right::Read, database, key).is_ok()
+}
+
+/// Removes the keys of stored records from the error of a failed index build, unless the user `may_read` the table.
+pub fn redact_index_error(error: TableError, may_read: bool) -> TableError {
+    match error {
+        TableError::Declaration { name, problem }
+            if !may_read && problem.starts_with("no index on ") =>
+        {
+            let problem = "stored records violate a new index, so it wasn't added; \
+                           to see which, repeat this as a user who may read the table";
+            TableError::Declaration { name, problem: problem.to_owned() }
+        }
+        error => error,
+    }
 }
 
 /// Checks that the user has `right` to a directory of files. The files of an index may hold any key's data.

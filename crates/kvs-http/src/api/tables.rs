@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use axum::extract::{FromRequest, Request};
 use kvs::env::uncancelled;
 use kvs::{Indexes, JsonRecord, Kvs, Table};
+use kvs_frontend::access;
 use kvs_frontend::parse::json::value;
 use kvs_transfer::columns;
 use kvs_transfer::columns::query::Words;
@@ -19,6 +20,7 @@ use utoipa::ToSchema;
 use super::replies::AddedOne;
 use super::schemas::{Shaped, TableInfo};
 use crate::app::App;
+use crate::auth::Caller;
 use crate::cursor::Cursor;
 use crate::operation::{Describe, Operation};
 use crate::request::{FullBody, JsonBody, Parameters, Path, Store, WriteOptions};
@@ -82,6 +84,7 @@ struct TableDeclaration {
 
 /// Creates a table with these indexes, or adds the missing indexes to an existing table.
 async fn create(
+    Caller(user): Caller,
     Store(kvs): Store,
     Path(name): Path<String>,
     JsonBody(declared): JsonBody<TableDeclaration>,
@@ -95,9 +98,14 @@ async fn create(
     let types =
         declared.columns.into_iter().map(|(name, kind)| Ok((name, columns::declared(&kind)?)));
     let types = types.collect::<Result<BTreeMap<_, _>, String>>().map_err(ApiError::bad_request)?;
+    let may_read = access::may_read(&user, kvs.selected_database(), name.as_bytes());
     // Building the indexes continues even if the client disconnects.
     uncancelled(async move {
-        let table = kvs.table::<Value, JsonRecord>(&*name, &indexes).await?;
+        let table = kvs.table::<Value, JsonRecord>(&*name, &indexes).await;
+        let table = table.map_err(|error| match error {
+            kvs::Error::Table(error) => access::redact_index_error(error, may_read).into(),
+            error => error,
+        })?;
         if !types.is_empty() {
             table.declare_columns(&types).await?;
         }

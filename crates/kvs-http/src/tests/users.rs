@@ -344,3 +344,24 @@ async fn requests_on_many_boards_change_only_writable_ones() {
     super::boards::check(&at, &login("app:pw"), &cases).await;
     assert_eq!(kvs.existing_board::<String, i64>("secret").len().await.unwrap(), 1);
 }
+
+#[tokio::test]
+async fn table_errors_show_a_write_only_user_no_stored_key() {
+    let passwords = Passwords { full: Some("pw".into()), read_only: None };
+    let (users, at) = serve(&Kvs::memory(), passwords);
+    users.set_for_test("writer", "on >pw %W~t +@all -@admin");
+    assert_eq!(send(&at, "writer", "put", "/v1/tables/t", r#"{"unique":[["name"]]}"#).await.0, 204);
+    for name in ["a", "b"] {
+        let url = format!("/v1/tables/t/records/secret-{name}");
+        let record = json!({ "name": name, "team": 1 }).to_string();
+        assert_eq!(send(&at, "default", "put", &url, &record).await.0, 201);
+    }
+    for (user, url, body) in [
+        ("writer", "/v1/tables/t/records/c", r#"{"name":"a"}"#),
+        ("writer", "/v1/tables/t", r#"{"unique":[["team"]]}"#),
+        ("default", "/v1/tables/t", r#"{"unique":[["team"]]}"#),
+    ] {
+        let (status, error) = send(&at, user, "put", url, body).await;
+        assert_eq!((status, error.contains("secret")), (400, user == "default"), "{error}");
+    }
+}

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use kvs::{Columns, Indexes, JsonRecord, Table};
+use kvs_frontend::access::redact_index_error;
 use kvs_frontend::parse::json;
 use kvs_transfer::columns;
 use kvs_transfer::columns::query::{self, Words};
@@ -52,7 +53,9 @@ async fn create(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         };
     }
-    let table = call.entities().table::<Value, JsonRecord>(id, &indexes).await?;
+    let may_read = call.may_read(&id);
+    let table = call.entities().table::<Value, JsonRecord>(id, &indexes).await;
+    let table = table.map_err(|error| redact_index_error(error, may_read))?;
     if !types.is_empty() {
         table.declare_columns(&types).await?;
     }

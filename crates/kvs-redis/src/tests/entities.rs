@@ -383,7 +383,8 @@ async fn tables() {
     ] {
         assert_eq!(query::<Rows>(redis, request).await, expected, "{request}");
     }
-    assert_errors(redis, &[&format!("TABLE.PUT t 8 {saka}")], "7 has the same name").await;
+    assert_errors(redis, &[&format!("TABLE.PUT t 8 {saka}")], "another record has the same name")
+        .await;
     assert_errors(redis, &["TABLE.PUT t 8 [1]"], "isn't a JSON object").await;
     assert_errors(redis, &["TABLE.QUERY t BY rating"], "no index on rating").await;
     assert_errors(redis, &["TABLE.QUERY t DOWN", "TABLE.CREATE t BY a"], "ERR syntax error").await;

@@ -54,7 +54,7 @@ fn play(store: &Store) {
             "! 1 the records 7 and 9 have the same indexed values",
         ),
         ("table create players --index name", "! 1 it has the index name (unique)"),
-        ("table put players twice.json", "! 1 record 8: 7 has the same name"),
+        ("table put players twice.json", "! 1 record 8: another record has the same name"),
         (
             "table status players",
             "records\t4 of version 1\nkey\tid\nindex\tteam,rating\nunique\tname\nindex\trating\n\

@@ -55,7 +55,7 @@ pub enum TableError {
     },
 
     /// A record violates a unique index.
-    #[error("table {name:?} refuses the record {key}: {other} has the same {index}")]
+    #[error("table {name:?} refuses the record {key}: another record has the same {index}")]
     NotUnique {
         /// The table's name.
         name: String,
@@ -63,7 +63,7 @@ pub enum TableError {
         index: Box<str>,
         /// The rejected record's key, as JSON.
         key: Box<str>,
-        /// The conflicting record's key, as JSON.
+        /// The conflicting record's key, as JSON. The message omits it, because the writer may lack the right to read it.
         other: Box<str>,
     },
 

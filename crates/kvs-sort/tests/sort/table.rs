@@ -297,7 +297,7 @@ async fn errors_name_the_invalid_record() {
         );
     }
     let error = put(&key("8"), &json!({ "name": long }).to_string()).await.unwrap_err();
-    assert!(error.contains(r#"record "8": 7 has the same name"#), "{error}");
+    assert!(error.contains(r#"record "8": another record has the same name"#), "{error}");
     let error = put(&TableKey::from(&b"\x09"[..]), "{}").await.unwrap_err();
     assert!(error.contains("its key is malformed"), "{error}");
 
