@@ -155,7 +155,10 @@ export class TableSteps<T extends object = Record<string, unknown>> extends KeyS
     key: TableKey,
     field: Field,
     condition: Condition<T[Field]>,
-  ): Step<undefined> {
+  ): Step<undefined>;
+  /** Requires a condition of a nested field, such as `claimed.day1`. */
+  checkField(key: TableKey, path: `${keyof T & string}.${string}`, condition: Condition<unknown>): Step<undefined>;
+  checkField(key: TableKey, field: string, condition: Condition<unknown>): Step<undefined> {
     return checkStep(this.#field(key, field), condition);
   }
 
@@ -165,8 +168,11 @@ export class TableSteps<T extends object = Record<string, unknown>> extends KeyS
   }
 
   /** Returns a record's field, unless it is absent or null. */
-  getField<Field extends keyof T & string>(key: TableKey, field: Field): Read<T[Field] | undefined> {
-    return new Read(this.#field(key, field), (value: T[Field] | null) => value ?? undefined);
+  getField<Field extends keyof T & string>(key: TableKey, field: Field): Read<T[Field] | undefined>;
+  /** Returns a nested field, such as `claimed.day1`, unless it is absent or null. */
+  getField(key: TableKey, path: `${keyof T & string}.${string}`): Read<unknown>;
+  getField(key: TableKey, field: string): Read<unknown> {
+    return new Read(this.#field(key, field), (value: unknown) => value ?? undefined);
   }
 
   /** Writes a record, and returns whether its key is new. Its key fields must not contradict `key`. */

@@ -16,6 +16,7 @@ export async function transactions(kvs: Kvs): Promise<[boolean, number | undefin
   const cars = tx.table<{ wins: number }>("cars");
   // @ts-expect-error: misspelt
   cars.checkField(1, "wns", { atLeast: 1 });
+  tx.table<{ won: { spa?: number } }>("cars").checkField(1, "won.spa", { exists: false });
   // @ts-expect-error: a call, not a step
   await kvs.transact([kvs.counter("c").add()]);
   const [isNew, car, { version }] = await kvs.transact([

@@ -115,6 +115,33 @@ async fn a_failed_condition_changes_nothing_and_reports_what_it_found() {
     }
 }
 
+/// Stores a record, and checks the status of each condition on one of its fields.
+async fn check_fields(record: &str, cases: &[(&str, &str, u16)]) {
+    let at = shop().await;
+    expect(&at, ("put", "/v1/tables/cars/records/1?db=1", "", record), 201, "").await;
+    for &(field, condition, status) in cases {
+        let step =
+            format!(r#"{{"check":{{"key":"cars","record":1,"field":"{field}",{condition}}}}}"#);
+        expect(&at, ("post", URL, "", &body(&step)), status, "").await;
+    }
+}
+
+#[tokio::test]
+async fn a_field_is_a_path_as_in_an_index() {
+    let record =
+        r#"{"won": {"spa": 2, "imola": 1}, "won.imola": 5, "parts": [{"id":3}, {}, {"id":4}]}"#;
+    let cases = [
+        ("won.spa", r#""exists":false"#, 412),
+        ("won.spa", r#""at_least":2"#, 200),
+        ("won.monza", r#""exists":false"#, 200),
+        ("won.spa.laps", r#""exists":false"#, 200),
+        ("won.imola", r#""equals":5"#, 200),
+        ("parts.id", r#""equals":[3,4]"#, 200),
+        ("parts.name", r#""exists":false"#, 200),
+    ];
+    check_fields(record, &cases).await;
+}
+
 #[tokio::test]
 async fn a_version_holds_until_its_target_changes() {
     let at = shop().await;

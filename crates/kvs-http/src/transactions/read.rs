@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::TryStreamExt;
 use kvs::entities::Executor;
 use kvs::{BoxStream, CallOptions, DbaError, EntryRef, Feed, Outcome, Raw};
+use kvs_frontend::parse::json_path;
 use kvs_frontend::port::reply_buffer::{Charge, Overflow};
 use kvs_frontend::types::feed::{FeedHandle, reply};
 use kvs_frontend::types::typed_values;
@@ -74,9 +75,12 @@ impl Reader {
         self.count(found.as_ref().map_or(0, |json| json.get().len()))?;
         match (part, found) {
             (Part::RecordField(_, field), Some(record)) => {
-                let fields: BTreeMap<String, &RawValue> =
-                    serde_json::from_str(record.get()).map_err(table_records::damaged)?;
-                Ok(fields.get(field).map(|&value| value.to_owned()))
+                let matches =
+                    json_path::find(record.get(), field).map_err(table_records::damaged)?;
+                match matches.values.first() {
+                    Some(_) if matches.is_in_list => to_json(&matches.values),
+                    first => Ok(first.map(|&value| value.to_owned())),
+                }
             }
             (_, found) => Ok(found),
         }
