@@ -94,7 +94,7 @@ fn a_table_remembers_a_column_of_durations() {
 
 #[test]
 fn every_destination_takes_the_decimal_mark_from_the_other_columns() {
-    for (other, is_guess) in [("188.4", false), ("1:41.207", true)] {
+    for (other, is_number) in [("188.4", true), ("1:41.207", false)] {
         let store = with_board();
         store.write("f", format!("member;time;other\nann;28.514;{other}\n"));
         for (name, options) in [
@@ -105,10 +105,29 @@ fn every_destination_takes_the_decimal_mark_from_the_other_columns() {
             ("e", "--as feed --key other"),
         ] {
             let imported = store.kvs(&format!("import {name} f {options}"));
+            // Only the table converts the other column.
+            let is_guess = !is_number || name != "t";
             assert_eq!(imported.err.contains("is ambiguous"), is_guess, "{imported:?}");
             let exported = store.kvs(&format!("export {name} --bare")).done();
             assert!(exported.text().contains(":28.514"), "{name}: {}", exported.text());
         }
+    }
+}
+
+#[test]
+fn an_unconverted_column_never_silently_overrides_the_usual_decimal_mark() {
+    for (file, score, warns) in [
+        ("member,score,ids\nann,\"12,500\",\"1,2\"\n", 12_500.0, true),
+        ("member\tscore\tids\nann\t12,500\t1,2\n", 12_500.0, true),
+        (r#"[{"member":"ann","score":"12,500","ids":"1,2"}]"#, 12_500.0, true),
+        ("member;score;speed\nann;12.500;1.2\n", 12.5, true),
+        ("member,score,speed\nann,12.500,1.2\n", 12.5, false),
+    ] {
+        let store = Store::new();
+        store.write("f", file);
+        let imported = store.kvs("import z f --as zset");
+        assert_eq!(imported.err.contains("is ambiguous"), warns, "{file}: {imported:?}");
+        assert_eq!(store.kvs("export z --bare").json()[0]["score"], score, "{file}");
     }
 }
 

@@ -3,7 +3,8 @@
 //! A declared type comes first, then the type that the table remembers, then the narrowest type that fits all values.
 //! The notation (decimal mark, date order) comes from an option, else from the column's own values, else from the
 //! file's other columns, else from the table. If none of these decides, a note names the guess. The guessed decimal mark
-//! is that of the file's durations, or else the usual one for its delimiter.
+//! is that of the file's durations, or else the usual one for its delimiter. A column that isn't converted can confirm
+//! the usual mark or make the point the guess, but proves nothing against the usual mark.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -163,7 +164,7 @@ impl Survey {
         self.finish_for(&|_| true, notes)
     }
 
-    /// Like [`finish`](Self::finish), for some of the columns. The others only show the file's notation.
+    /// Like [`finish`](Self::finish), for some of the columns. The others only hint at the file's notation.
     pub(crate) fn finish_for(
         mut self,
         is_typed: &dyn Fn(&str) -> bool,
@@ -173,16 +174,17 @@ impl Survey {
         for name in self.skipped.keys() {
             self.evidence.entry(name.clone()).or_default();
         }
-        let (imported, skipped) = (Notation::of(&self.evidence), Notation::of(&self.skipped));
-        let file = Notation {
-            mark: imported.mark.or(skipped.mark),
-            order: imported.order.or(skipped.order),
-        };
+        let all_columns = self.notation();
         let all = self.evidence.values().chain(self.skipped.values());
         // Durations prove nothing: a spreadsheet with decimal commas keeps `2:06.349` as text.
         let duration_mark = agreed(all.map(|it| Vec::from_iter(it.durations.mark)));
-        self.usual_mark = duration_mark.unwrap_or(self.usual_mark);
         self.evidence.retain(|name, _| is_typed(name));
+        self.skipped.retain(|name, _| is_typed(name));
+        // A column that isn't converted may not hold numbers: `1,2` is often a list, and `1.2` is sometimes a version.
+        let confirmed = all_columns.mark.filter(|mark| *mark == self.usual_mark);
+        let point = all_columns.mark.filter(|mark| *mark == DecimalMark::Point);
+        let file = Notation { mark: self.notation().mark.or(confirmed), order: all_columns.order };
+        self.usual_mark = point.or(duration_mark).unwrap_or(self.usual_mark);
         let (mut inferred, mut warnings) = (Vec::new(), Vec::new());
         for (name, evidence) in &self.evidence {
             let known = self.known.types.get(name).map(|column| column.kind);
@@ -218,6 +220,12 @@ impl Survey {
         notes.append(&mut warnings);
         notes.extend(self.plan.untyped.iter().flat_map(Untyped::notes));
         Ok(self.plan)
+    }
+
+    /// Returns the notation of the imported rows, or else that of the skipped rows.
+    fn notation(&self) -> Notation {
+        let (imported, skipped) = (Notation::of(&self.evidence), Notation::of(&self.skipped));
+        Notation { mark: imported.mark.or(skipped.mark), order: imported.order.or(skipped.order) }
     }
 
     /// Returns a column's type and notation, or `None` if it has no values to type.

@@ -111,7 +111,7 @@ impl Input {
     }
 
     /// Infers the types of some columns of a file that is not an export. The others keep their text. In JSON, only scores that
-    /// are strings need a type. All columns are evidence for the decimal mark and the date order, as they are for a table.
+    /// are strings need a type. All columns are evidence for the date order, and at least a hint at the decimal mark.
     pub(super) fn infer(
         &mut self,
         options: &ImportOptions,
