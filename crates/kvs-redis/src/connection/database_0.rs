@@ -6,6 +6,7 @@ use kvs::Database;
 use kvs::internal::{MovePhase, RedisSettings};
 use tokio::time::timeout;
 
+use super::outage;
 use crate::call::{Client, Command, Flag};
 use crate::commands::database_0::{needs_all_keys, pull, still_moving};
 use crate::wire::{CommandResult, Request};
@@ -62,6 +63,9 @@ pub(super) async fn prepare(
         }
         if commands.is_empty() {
             return Ok(());
+        }
+        if client.authenticated {
+            outage::check(client, command)?;
         }
         if timeout(WAIT_MAX, server.settings.wait_for(|| usable() != settings)).await.is_err() {
             return server.known_settings().and(Err(still_moving()));

@@ -11,6 +11,7 @@ use kvs::internal::{MovePhase, REDIS_SETTINGS, RedisSettings};
 use super::backpressure::{assert_reply, connect};
 use super::nodes::{GROUPS, Ring};
 use super::*;
+use crate::state::sentinel::Sentinel;
 
 /// The reply of `RING.DATABASE` once database 1 is served.
 const MOVED: &str = "*2\r\n:1\r\n:0\r\n";
@@ -389,4 +390,14 @@ async fn unconfirmed_settings_serve_only_session_reads() {
         let (mut stream, _task) = connect(server);
         assert_reply(&mut stream, requests, replies).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_starts_cut_off_sends_sentinel_clients_away() {
+    let mut server = server(None);
+    server.discovery.sentinel = Some(Sentinel::new(None, &[]));
+    server.discovery.outage.set(false, true);
+    server.settings.assume(RedisSettings::default());
+    let (mut stream, _task) = connect(server);
+    assert_reply(&mut stream, "GET k\r\n", "-READONLY").await;
 }
