@@ -77,3 +77,10 @@ fn a_node_that_restarts_while_cut_off_does_not_write_to_the_old_database() {
     let scenario = Scenario::new(10_283, Some(3)).during(&[Move, MassExpiry, Backup, Builds]);
     assert_eq!(run(scenario.with_bad_disk()).violations, []);
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn stamps_stay_causal_on_a_node_that_is_late_to_confirm_a_jump() {
+    let scenario = Scenario::new(13_070, Some(3)).during(&[Rebalance, Builds, Backup, Restore]);
+    assert_eq!(run(scenario.with_shipping().with_bad_disk()).violations, []);
+}

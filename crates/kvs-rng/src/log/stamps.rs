@@ -19,11 +19,15 @@ const STAMPED: u8 = 2;
 /// A stamp that is further ahead of the ring's time comes from before a reset of that time.
 const LEAD_MAX_MS: u64 = 60_000;
 
+/// Returns the system time if it has jumped ahead, and the node can't tell yet whether the ring's time has too.
+type Jump = Box<dyn Fn() -> Option<u64> + Send + Sync>;
+
 /// A node's source of stamps.
 pub(crate) struct Stamps {
     clock: Arc<dyn Clock>,
     /// On a node, the same clock.
     ring_time: OnceLock<Arc<SteadyClock>>,
+    jump: OnceLock<Jump>,
     is_on: AtomicBool,
     /// The latest stamp that this node has issued or seen.
     latest_ms: AtomicU64,
@@ -31,7 +35,8 @@ pub(crate) struct Stamps {
 
 impl Stamps {
     pub(crate) fn new(clock: Arc<dyn Clock>, is_on: bool) -> Self {
-        Self { clock, ring_time: OnceLock::new(), is_on: is_on.into(), latest_ms: 0.into() }
+        let (ring_time, jump, latest_ms) = Default::default();
+        Self { clock, ring_time, jump, is_on: is_on.into(), latest_ms }
     }
 
     /// Returns whether the ring ships its logs.
@@ -68,7 +73,12 @@ impl Stamps {
 
     /// Returns `false` if the ring's time has been reset to long before `stamp_ms`.
     pub(crate) fn is_plausible(&self, stamp_ms: u64) -> bool {
-        stamp_ms <= self.clock.now_ms().saturating_add(LEAD_MAX_MS) || !self.clock.is_confirmed()
+        self.is_near_ring_time(stamp_ms)
+            || self.jump.get().and_then(|jump| jump()).is_some_and(|ms| is_near(stamp_ms, ms))
+    }
+
+    fn is_near_ring_time(&self, stamp_ms: u64) -> bool {
+        is_near(stamp_ms, self.clock.now_ms()) || !self.clock.is_confirmed()
     }
 
     /// Puts the latest stamp and the floor of the ring's time in front of a message, if the ring ships its logs.
@@ -86,7 +96,7 @@ impl Stamps {
     pub(crate) fn receive<'a>(&self, message: &'a [u8]) -> &'a [u8] {
         let Some((stamp_ms, floor, rest)) = split(message) else { return message };
         // If all system clocks have jumped ahead, the sender may have noticed that first. Resets are left to the clock monitor.
-        if !self.is_plausible(stamp_ms)
+        if !self.is_near_ring_time(stamp_ms)
             && let Some(clock) = self.ring_time.get().filter(|it| it.floor().resets == floor.resets)
         {
             clock.raise(floor);
@@ -94,6 +104,10 @@ impl Stamps {
         self.observe(stamp_ms);
         rest
     }
+}
+
+fn is_near(stamp_ms: u64, now_ms: u64) -> bool {
+    stamp_ms <= now_ms.saturating_add(LEAD_MAX_MS)
 }
 
 /// The inverse of [`Stamps::attach`].
@@ -106,7 +120,8 @@ fn split(message: &[u8]) -> Option<(u64, TimeFloor, &[u8])> {
 
 impl Logs {
     /// Lets stamped messages advance `clock`, which must be the clock of these logs.
-    pub(crate) fn share_ring_time(&self, clock: Arc<SteadyClock>) {
+    pub(crate) fn share_ring_time(&self, clock: Arc<SteadyClock>, jump: Jump) {
+        let _ = self.driver.stamps.jump.set(jump);
         let _ = self.driver.stamps.ring_time.set(clock);
     }
 }

@@ -94,6 +94,7 @@ impl ClockMonitor {
     }
 
     async fn round(&mut self, layout: &Layout, is_first: bool) {
+        let began = self.clock.own_reading();
         // Each node asks its successors by id, which spreads the load in a large ring.
         let members = layout.members();
         let others = members.range(self.id..).chain(members.range(..self.id));
@@ -117,6 +118,8 @@ impl ClockMonitor {
             members: members.len(),
             quorum,
             ring_time,
+            began,
+            is_shipping: layout.shipping().is_on,
         });
         self.hybrid.rewind_if_ahead();
 

@@ -22,7 +22,7 @@
 //! | confirmed | a majority, or a confirmed member | the ring's | run |
 //!
 //! Only a confirmed time raises the floor, so one wrong clock can't drag the ring forward. The only member of a ring is
-//! its own majority.
+//! its own majority. While the ring ships its logs, a node also stays unchecked if the time [is ambiguous](Round::is_ambiguous).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -81,6 +81,30 @@ pub(super) struct Round<'a> {
     pub(super) quorum: usize,
     /// The ring's time, if a confirmed member has answered.
     pub(super) ring_time: Option<Reading>,
+    /// This node's system clock before it asked the others.
+    pub(super) began: Reading,
+    /// Whether the ring ships its logs.
+    pub(super) is_shipping: bool,
+}
+
+impl Round<'_> {
+    fn majority(&self) -> usize {
+        self.members.min(CLOCKS_MAX) / 2 + 1
+    }
+
+    /// Returns how many of the clocks agree with their median.
+    fn agreeing(&self) -> usize {
+        let median = median_offset(self.readings);
+        self.readings.iter().filter(|it| it.offset_ms.abs_diff(median) <= SKEW_MAX_MS).count()
+    }
+
+    /// Returns whether the clocks disagree, and only a missing member could say which is right. The slowest clock is safe for
+    /// expiry, but it would date writes too early, so that a restore includes writes from after its time.
+    fn is_ambiguous(&self) -> bool {
+        self.ring_time.is_none()
+            && self.readings.len() < self.members.min(CLOCKS_MAX)
+            && self.agreeing() < self.majority().min(self.readings.len())
+    }
 }
 
 /// A node's view of the ring's time.
@@ -92,6 +116,8 @@ pub(super) struct RingClock {
     pub(super) is_checked: Arc<AtomicBool>,
     /// Asks for the next round at once.
     pub(super) was_reset: Notify,
+    /// The offset of the system clock when the time was confirmed, or when a majority last agreed on it.
+    compared_ms: AtomicI64,
     /// Serializes rounds and resets.
     updating: Mutex<()>,
 }
@@ -109,7 +135,7 @@ impl RingClock {
         majority.set_horizon(0);
         let steady = Arc::new(SteadyClock::new(majority.clone()));
         let (is_checked, was_reset, updating) = Default::default();
-        Self { majority, steady, is_checked, was_reset, updating }
+        Self { majority, steady, is_checked, was_reset, compared_ms: i64::MIN.into(), updating }
     }
 
     /// Returns the uncorrected system time.
@@ -120,6 +146,12 @@ impl RingClock {
     /// Reads the system clock.
     pub(super) fn own_reading(&self) -> Reading {
         Reading::new(self.system_ms(), self.majority.since_boot())
+    }
+
+    /// Returns the system time if it has jumped ahead since a majority last agreed. The ring's time may have jumped with it.
+    pub(super) fn jumped_to_ms(&self) -> Option<u64> {
+        let (own, compared_ms) = (self.own_reading(), self.compared_ms.load(Ordering::Acquire));
+        (own.offset_ms > compared_ms.saturating_add_unsigned(SKEW_MAX_MS)).then_some(own.time_ms)
     }
 
     /// Adopts `floor` if it is higher. After a reset the node checks its clock again, as after a start.
@@ -141,8 +173,15 @@ impl RingClock {
         let (clock, &Round { readings, members, quorum, .. }) = (&*self.majority, round);
         self.note_members(members);
         let _updating = self.updating.lock();
-        let majority = members.min(CLOCKS_MAX) / 2 + 1;
-        let confirmed = if members <= 1 { Some(SYSTEM) } else { self.offset(round, majority) };
+        if round.is_shipping && !clock.is_confirmed() && round.is_ambiguous() {
+            self.is_checked.store(false, Ordering::Release);
+            return;
+        }
+        let majority = round.majority();
+        let confirmed = if members <= 1 { Some(SYSTEM) } else { self.offset(round) };
+        if round.agreeing() >= majority || !clock.is_confirmed() {
+            self.compared_ms.store(round.began.offset_ms, Ordering::Release);
+        }
         let slowest = sorted_offsets(readings).first().copied();
         if let Some(offset_ms) = confirmed.or(slowest.filter(|_| readings.len() >= quorum)) {
             clock.offset_ms.store(offset_ms, Ordering::Release);
@@ -174,14 +213,13 @@ impl RingClock {
     }
 
     /// Returns the offset of the majority's time, if it is known.
-    fn offset(&self, round: &Round<'_>, majority: usize) -> Option<i64> {
-        let (offsets, median) = (sorted_offsets(round.readings), median_offset(round.readings));
-        if offsets.iter().filter(|it| it.abs_diff(median) <= SKEW_MAX_MS).count() >= majority {
-            return Some(median);
+    fn offset(&self, round: &Round<'_>) -> Option<i64> {
+        if round.agreeing() >= round.majority() {
+            return Some(median_offset(round.readings));
         }
         let clock = &*self.majority;
         let last = clock.is_confirmed().then(|| clock.offset_ms.load(Ordering::Acquire));
-        let reached = offsets.into_iter().rev().nth(majority - 1);
+        let reached = sorted_offsets(round.readings).into_iter().rev().nth(round.majority() - 1);
         last.or(round.ring_time.map(|reading| reading.offset_ms)).max(reached)
     }
 }
@@ -256,7 +294,44 @@ mod tests {
 
     fn update(clock: &RingClock, times: &[u64], members: usize) {
         let readings: Vec<_> = times.iter().copied().map(reading).collect();
-        clock.update(&Round { readings: &readings, members, quorum: 2, ring_time: None });
+        clock.update(&round(&readings, members));
+    }
+
+    fn round(readings: &[Reading], members: usize) -> Round<'_> {
+        let began = readings[0];
+        Round { readings, members, quorum: 2, ring_time: None, began, is_shipping: false }
+    }
+
+    #[test]
+    fn a_ring_that_ships_its_logs_does_not_guess_the_time() {
+        for (times, is_checked) in [
+            (&[NOW, NOW - DAY][..], false),
+            (&[NOW, NOW - 900], true),
+            (&[NOW, NOW - DAY, NOW + DAY], true),
+        ] {
+            let (clock, _) = clock(NOW);
+            clock.update(&Round { quorum: 1, ..round(&[reading(NOW)], 3) });
+            let readings = Vec::from_iter(times.iter().copied().map(reading));
+            clock.update(&Round { is_shipping: true, ..round(&readings, 3) });
+            assert_eq!(clock.is_checked.load(Ordering::Acquire), is_checked, "{times:?}");
+        }
+    }
+
+    #[test]
+    fn a_clock_that_was_always_ahead_has_not_jumped() {
+        let (clock, _) = clock(NOW + DAY);
+        update(&clock, &[NOW + DAY, NOW], 3);
+        assert_eq!(clock.jumped_to_ms(), None);
+    }
+
+    #[test]
+    fn a_jump_of_the_system_clock_counts_until_a_majority_has_been_read() {
+        let (clock, _) = clock(NOW + DAY);
+        update(&clock, &[NOW, NOW, NOW], 3);
+        update(&clock, &[NOW + DAY], 3);
+        assert_eq!(clock.jumped_to_ms(), Some(NOW + DAY));
+        update(&clock, &[NOW + DAY, NOW, NOW], 3);
+        assert_eq!(clock.jumped_to_ms(), None);
     }
 
     #[test]
@@ -302,7 +377,7 @@ mod tests {
     fn one_confirmed_member_is_enough() {
         let (clock, _) = clock(NOW - DAY);
         let (readings, ring_time) = (&[NOW - DAY, NOW].map(reading), Some(reading(NOW)));
-        clock.update(&Round { readings, members: 5, quorum: 2, ring_time });
+        clock.update(&Round { ring_time, ..round(readings, 5) });
         assert_eq!(clock.steady.agreed_ms(), NOW);
     }
 

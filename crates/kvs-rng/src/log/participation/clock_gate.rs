@@ -1,7 +1,8 @@
 //! Holds back commands until the node has checked its clock against those of other members.
 //!
 //! A command's writes depend on the time: which keys have expired, when new ones will, and which ids and times entries
-//! get. A bucket's majority is enough for the check, so a node that can own a bucket waits only briefly.
+//! get. A bucket's majority is enough for the check, so a node that can own a bucket waits only briefly. With a continuous
+//! backup, those clocks must also agree.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -28,7 +29,8 @@ impl ClockGate {
         while !self.is_open() {
             if Instant::now() + POLL >= until {
                 return Err(error::unavailable(
-                    "it has not compared its clock with other nodes yet",
+                    "it has not compared its clock with other nodes yet, or their clocks disagree; if this lasts, \
+                     correct the clocks or start the missing nodes",
                 ));
             }
             // Boxed, so that the rare wait doesn't enlarge every command's future.

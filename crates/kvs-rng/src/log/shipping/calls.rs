@@ -47,6 +47,7 @@ impl Logs {
         let bucket = self.bucket_of(partition).unwrap_or_default();
         let request = Request::Append { restore, copy: Writes::of_records(partition, writes)? };
         if writes.makes_room() {
+            self.driver.participation.clock.pass(Instant::now() + RETRY_MAX).await?;
             self.exchange_stamps().await;
             self.driver.stamps.observe(self.driver.stamps.next() + 1);
         }
