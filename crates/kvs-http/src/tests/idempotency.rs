@@ -13,15 +13,16 @@ fn key(text: &str) -> String {
 /// Returns the URL of another `DELETE` that shares its keys with the example of `route`.
 fn other_request(route: &Route) -> String {
     let url = route.example.url;
+    let ttl = if matches!(route.id, "delete_key" | "delete_entity") { "/ttl" } else { "" };
     let name = match resource(route.path) {
         _ if route.needs == Needs::Admin => return "/v1/jobs/999".to_owned(),
-        "keys" => return format!("/v1/keys/entry?db=0&{}", url.split(['?', '&']).nth(1).unwrap()),
+        "keys" => return format!("/v1/keys/entry{ttl}?{}", url.split(['?', '&']).nth(1).unwrap()),
         "submit-many" | "correct-many" => "race",
         "transactions" => "wallet",
         "erase-all" => "%2Fv1",
         _ => url.split(['/', '?']).nth(3).unwrap(),
     };
-    format!("/v1/names/{name}?db=0")
+    format!("/v1/names/{name}{ttl}")
 }
 
 #[tokio::test]
