@@ -163,10 +163,7 @@ impl Server {
             if !is_overdue && self.kvs.node()?.reaches_entities().await {
                 return None;
             }
-            let options =
-                CallOptions::default().consistency(Consistency::Eventual).deadline(FETCH_TIMEOUT);
-            stored =
-                self.kvs.entities().register(RedisSettings::NAME).with(options).get().await.ok()?;
+            stored = self.stored_settings(Consistency::Eventual).await.ok()?;
         }
         let settings = RedisSettings::decode(stored.as_ref()).ok()?;
         let mut delivery = self.settings.delivery.lock().await;
@@ -176,6 +173,11 @@ impl Server {
             None => self.install(&mut delivery, settings).await,
         }
         Some(())
+    }
+
+    async fn stored_settings(&self, consistency: Consistency) -> Result<Option<Raw>, DbaError> {
+        let options = CallOptions::default().consistency(consistency).deadline(FETCH_TIMEOUT);
+        self.kvs.entities().register(RedisSettings::NAME).with(options).get().await
     }
 
     async fn install(
@@ -236,6 +238,18 @@ impl Server {
         self.settings.confirmed().ok_or_else(|| {
             ErrorReply::unavailable("this node hasn't read the ring's settings yet; retry when a majority of their replicas is up")
         })
+    }
+
+    /// Fails with the cause if the settings are not confirmed.
+    pub(crate) async fn check_settings(&self) -> CommandResult {
+        if self.settings.confirmed().is_none()
+            && let Err(cause) = self.stored_settings(Consistency::Linearizable).await
+        {
+            return Err(ErrorReply::unavailable(format_args!(
+                "this node can't read the ring's settings: {cause}"
+            )));
+        }
+        self.known_settings().map(drop)
     }
 }
 

@@ -68,7 +68,7 @@ pub(super) async fn prepare(
             outage::check(client, command)?;
         }
         if timeout(WAIT_MAX, server.settings.wait_for(|| usable() != settings)).await.is_err() {
-            return server.known_settings().and(Err(still_moving()));
+            return server.check_settings().await.and(Err(still_moving()));
         }
     }
 }
