@@ -58,14 +58,12 @@ pub fn may_read(user: &User, database: Database, key: &[u8]) -> bool {
     check_key(user, Right::Read, database, key).is_ok()
 }
 
-/// Removes the keys of stored records from the error of a failed index build, unless the user `may_read` the table.
+/// Hides why a declaration failed, unless the user `may_read` the table. The reason may name stored records.
 pub fn redact_index_error(error: TableError, may_read: bool) -> TableError {
     match error {
-        TableError::Declaration { name, problem }
-            if !may_read && problem.starts_with("no index on ") =>
-        {
-            let problem = "stored records violate a new index, so it wasn't added; \
-                           to see which, repeat this as a user who may read the table";
+        TableError::Declaration { name, .. } if !may_read => {
+            let problem = "an index is invalid, or conflicts with the table or its records; \
+                           for details, repeat this as a user who may read the table";
             TableError::Declaration { name, problem: problem.to_owned() }
         }
         error => error,
