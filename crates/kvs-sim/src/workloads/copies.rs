@@ -1,6 +1,7 @@
 //! Clients add members to a set, while others fence the set and swap in a copy, as commands on large keys do.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::future::join;
@@ -19,6 +20,8 @@ const PADDING: usize = 600;
 pub(super) struct Copies {
     adds: Mutex<BTreeMap<String, Result<(), Outcome>>>,
     copies: Mutex<Vec<Result<(), Outcome>>>,
+    /// Each running copy holds a clone.
+    running: Arc<()>,
     /// The members that each node has read at the end.
     found: Mutex<Vec<Result<BTreeSet<String>>>>,
 }
@@ -54,7 +57,9 @@ impl Workload for Copies {
         };
         let copier = async {
             while context.is_working() {
+                let running = self.running.clone();
                 let copied = replace_with_copy(context).await;
+                drop(running);
                 self.copies.lock().push(copied.map_err(|it| it.outcome()));
                 context.pause(1_500 * context.world.scenario.nodes as u64).await;
             }
@@ -63,6 +68,10 @@ impl Workload for Copies {
     }
 
     async fn read(&self, context: &Context) {
+        // A copy can outlast the faults by half a minute, and the checks that follow need an idle ring.
+        while Arc::strong_count(&self.running) > 1 {
+            context.pause(100).await;
+        }
         let members = eventually(|| async { set(context).members().await }).await;
         self.found.lock().push(members.map(BTreeSet::from_iter));
     }
