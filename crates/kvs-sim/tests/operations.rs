@@ -84,3 +84,10 @@ fn stamps_stay_causal_on_a_node_that_is_late_to_confirm_a_jump() {
     let scenario = Scenario::new(13_070, Some(3)).during(&[Rebalance, Builds, Backup, Restore]);
     assert_eq!(run(scenario.with_shipping().with_bad_disk()).violations, []);
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn repeated_backups_do_not_starve_a_repair() {
+    let scenario = Scenario::new(15_192, Some(3)).during(&[Rebalance, Restore, Upgrade, Import]);
+    assert_eq!(run(scenario.with_bad_disk()).violations, []);
+}

@@ -1,6 +1,7 @@
 //! The snapshots that a node holds, and when it drops them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -34,6 +35,7 @@ pub(in crate::node) struct Registry {
     /// How long a snapshot is kept without a heartbeat from its reader.
     silence_max: Duration,
     entries: Mutex<BTreeMap<u64, Entry>>,
+    is_draining: AtomicBool,
 }
 
 struct Entry {
@@ -47,7 +49,8 @@ struct Entry {
 
 impl Registry {
     pub(in crate::node) fn new(silence_max: Duration) -> Arc<Self> {
-        Arc::new(Self { silence_max: silence_max.min(AGE_MAX), entries: Mutex::default() })
+        let (entries, is_draining) = Default::default();
+        Arc::new(Self { silence_max: silence_max.min(AGE_MAX), entries, is_draining })
     }
 
     pub(super) fn len(&self) -> usize {
@@ -56,7 +59,17 @@ impl Registry {
 
     /// Fails if no further snapshot may be taken.
     pub(super) fn check_capacity(&self) -> Result<(), String> {
+        if self.is_draining.load(Ordering::Relaxed) {
+            return Err(
+                "it is repairing its disk; retry when earlier backups have finished".to_owned()
+            );
+        }
         check_capacity(&self.entries.lock())
+    }
+
+    /// Refuses new snapshots while a repair waits for the current ones, so that a series of backups can't starve it.
+    pub(in crate::node) fn set_draining(&self, is_draining: bool) {
+        self.is_draining.store(is_draining, Ordering::Relaxed);
     }
 
     /// Holds a new snapshot and its pause. Both are dropped at `until`, unless writes are [resumed](Self::resume).

@@ -161,6 +161,7 @@ impl DiskSupervisor {
                     self.state.lock().rebuilds += 1;
                     break;
                 } else {
+                    self.snapshots.set_draining(true);
                     // A node that can't write can't vote either, and a bucket that is in doubt elsewhere needs its vote.
                     if self.store.disk().damage().blocks_writes {
                         self.snapshots.release_all();
@@ -173,7 +174,9 @@ impl DiskSupervisor {
             }
             Ok(())
         };
-        rebuilt.await.and(self.store.disk().remove_spare().await)
+        let rebuilt = rebuilt.await;
+        self.snapshots.set_draining(false);
+        rebuilt.and(self.store.disk().remove_spare().await)
     }
 
     async fn drop_unneeded(&self) -> Result<()> {
