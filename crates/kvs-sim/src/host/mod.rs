@@ -62,6 +62,11 @@ struct Process<'a> {
     context: Context,
 }
 
+/// Returns whether the node joins during the faults.
+fn is_late(world: &World, index: usize) -> bool {
+    index >= world.scenario.nodes - world.scenario.late
+}
+
 async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Result {
     let start = machine.starts.fetch_add(1, Ordering::SeqCst);
     let draw = Draw::new(world.scenario.seed, &format!("node {index} start {start}"));
@@ -70,8 +75,12 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     let store = Store::new(machine.disk.reopen(), durability, env.clone());
     let config = config::config(world, index, start, machine, env.clone())?;
     let node = match Node::start(&store, config).await {
-        // The node has finished leaving while it was down.
-        Err(NodeError::Removed { .. }) if machine.leaves.load(Ordering::SeqCst) => return Ok(()),
+        // While the node was down, it has finished leaving, or its join was cancelled.
+        Err(NodeError::Removed { .. })
+            if machine.leaves.load(Ordering::SeqCst) || is_late(world, index) =>
+        {
+            return Ok(());
+        }
         started => started?,
     };
     time::resume(world, index, machine, &node);
@@ -137,10 +146,9 @@ impl Process<'_> {
             return node.layout().is_some_and(|layout| layout.member(node.id()).is_none());
         }
         // A node whose join was cancelled must exit, and may never be notified.
-        let is_late = self.index >= world.scenario.nodes - world.scenario.late;
         let is_absent = || node.layout().is_some_and(|own| world.is_without(node.id(), &own));
         // A retry of its request may have added the node again since then.
-        is_late && is_absent() && node.catch_up_layout().await && is_absent()
+        is_late(world, self.index) && is_absent() && node.catch_up_layout().await && is_absent()
     }
 
     async fn report(&self, serves: bool, read: u64) {
