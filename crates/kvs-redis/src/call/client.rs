@@ -6,6 +6,7 @@ use std::time::Duration;
 use kvs::internal::MovePhase;
 use kvs::{Database, Session};
 use kvs_frontend::access::users::User;
+use tokio::time::Instant;
 
 use super::context::Call;
 use super::multi::{Queue, Watching};
@@ -34,6 +35,8 @@ pub(crate) struct Client {
     pub(crate) users_version: Option<u64>,
     /// The reply to the next request, if preparing it has failed, for example because its password could not be checked.
     pub(crate) next_error: Option<ErrorReply>,
+    /// When a request last gave up waiting for the ring's settings, and its reply.
+    pub(crate) settings_timeout: Option<(Instant, ErrorReply)>,
     /// Whether to close the connection once the pending replies are sent.
     pub(crate) closing: bool,
     /// The commands queued since `MULTI`.
@@ -79,6 +82,7 @@ impl Client {
             user: User::nobody(),
             users_version: None,
             next_error: None,
+            settings_timeout: None,
             closing: false,
             transaction: None,
             watching: Watching::default(),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kvs::Database;
 use kvs::internal::{MovePhase, RedisSettings};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::outage;
 use crate::call::{Client, Command, Flag};
@@ -13,6 +13,8 @@ use crate::wire::{CommandResult, Request};
 
 /// How long a request waits for the settings, or for a phase of the move.
 const WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long a connection's requests fail without waiting after one has timed out, so that a pipeline waits only once.
+const FAIL_FAST_FOR: Duration = Duration::from_secs(1);
 
 /// Returns whether the client's requests need no preparation.
 pub(super) fn is_settled(client: &Client) -> bool {
@@ -67,8 +69,15 @@ pub(super) async fn prepare(
         if client.authenticated {
             outage::check(client, command)?;
         }
+        if let Some((at, error)) = &client.settings_timeout
+            && at.elapsed() < FAIL_FAST_FOR
+        {
+            return Err(error.clone());
+        }
         if timeout(WAIT_MAX, server.settings.wait_for(|| usable() != settings)).await.is_err() {
-            return server.check_settings().await.and(Err(still_moving()));
+            let error = server.check_settings().await.err().unwrap_or_else(still_moving);
+            client.settings_timeout = Some((Instant::now(), error.clone()));
+            return Err(error);
         }
     }
 }

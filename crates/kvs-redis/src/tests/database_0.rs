@@ -393,6 +393,19 @@ async fn unconfirmed_settings_serve_only_session_reads() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_pipeline_waits_for_the_settings_only_once() {
+    let server = server(None);
+    server.settings.assume(RedisSettings::default());
+    let (mut stream, _task) = connect(server);
+    let started = tokio::time::Instant::now();
+    stream.write_all(b"GET a\r\nGET b\r\nGET c\r\nQUIT\r\n").await.unwrap();
+    let mut replies = String::new();
+    stream.read_to_string(&mut replies).await.unwrap();
+    assert_eq!(replies.matches("-UNAVAILABLE").count(), 3, "{replies}");
+    assert_eq!(started.elapsed().as_secs(), 10);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_that_starts_cut_off_sends_sentinel_clients_away() {
     let mut server = server(None);
     server.discovery.sentinel = Some(Sentinel::new(None, &[]));
