@@ -21,7 +21,7 @@ use super::own_incarnations::OwnIncarnations;
 use super::peer_incarnations::PeerIncarnations;
 use crate::hash::Bucket;
 use crate::layout::{Layout, Member};
-use crate::replica::{LastWrite, Replica};
+use crate::replica::{LastWrite, Replica, ReplicaError};
 use crate::transport::{CallError, Channel, Fault, Peer};
 
 /// The timeout for a request to a peer.
@@ -133,8 +133,10 @@ impl StaleDirectoryCheck {
                 return false;
             }
         };
-        // The replica logs and persists any loss that it detects.
-        if let Err(error) = self.replica.check_last_write(&known).await {
+        // The replica logs and persists any loss that it detects. The store reports damage, and the repair fetches the bucket.
+        if let Err(error) = self.replica.check_last_write(&known).await
+            && !matches!(&error, ReplicaError::Store(cause) if cause.is_damage())
+        {
             tracing::error!(node = %self.replica.node(), of = %member.id, %error, "the stale-directory check failed");
         }
         true
