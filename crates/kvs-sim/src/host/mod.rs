@@ -19,6 +19,7 @@ use tokio::time::{sleep, timeout};
 use crate::entities::{self, ENTITIES};
 use crate::random::Draw;
 use crate::rules::Rule;
+use crate::scenario::Fault;
 use crate::workloads::Context;
 use crate::world::{Machine, Phase, Report, World};
 use crate::{admin_requests, backup};
@@ -74,10 +75,11 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     let durability = if world.scenario.durable { Durability::Always } else { Durability::Interval };
     let store = Store::new(machine.disk.reopen(), durability, env.clone());
     let config = config::config(world, index, start, machine, env.clone())?;
+    let may_be_cancelled = is_late(world, index) && world.scenario.has(|it| *it == Fault::Cancel);
     let node = match Node::start(&store, config).await {
         // While the node was down, it has finished leaving, or its join was cancelled.
         Err(NodeError::Removed { .. })
-            if machine.leaves.load(Ordering::SeqCst) || is_late(world, index) =>
+            if machine.leaves.load(Ordering::SeqCst) || may_be_cancelled =>
         {
             return Ok(());
         }
