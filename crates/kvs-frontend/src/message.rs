@@ -4,7 +4,7 @@ use std::any::type_name;
 use std::error::Error as StdError;
 use std::io::{self, Write};
 
-use kvs::{BoardError, DbaError};
+use kvs::{BoardError, DbaError, TableError};
 
 /// Returns a message that names the entity, if `error` says that a value in it could not be decoded as a string.
 pub fn not_strings(kind: &str, name: &str, error: &kvs::Error) -> Option<String> {
@@ -45,4 +45,16 @@ pub fn one_line(error: &dyn StdError) -> String {
 /// Joins the lines of `text` with spaces.
 pub fn join_lines(text: &str) -> String {
     text.lines().map(str::trim).collect::<Vec<_>>().join(" ")
+}
+
+/// Hides why a declaration failed, unless the user `may_read` the table. The reason may name stored records.
+pub fn redact_index_error(error: TableError, may_read: bool) -> TableError {
+    match error {
+        TableError::Declaration { name, .. } if !may_read => {
+            let problem = "an index is invalid, or conflicts with the table or its records; \
+                           for details, repeat this as a user who may read the table";
+            TableError::Declaration { name, problem: problem.to_owned() }
+        }
+        error => error,
+    }
 }

@@ -12,8 +12,8 @@ pub mod tls;
 pub mod token;
 pub mod users;
 
+use kvs::Database;
 use kvs::board::Rules;
-use kvs::{Database, TableError};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::access::users::{Denied, Right, User};
@@ -56,18 +56,6 @@ pub fn is_internal(key: &[u8]) -> bool {
 /// Returns whether [`check_key`] lets the user read `key`.
 pub fn may_read(user: &User, database: Database, key: &[u8]) -> bool {
     check_key(user, Right::Read, database, key).is_ok()
-}
-
-/// Hides why a declaration failed, unless the user `may_read` the table. The reason may name stored records.
-pub fn redact_index_error(error: TableError, may_read: bool) -> TableError {
-    match error {
-        TableError::Declaration { name, .. } if !may_read => {
-            let problem = "an index is invalid, or conflicts with the table or its records; \
-                           for details, repeat this as a user who may read the table";
-            TableError::Declaration { name, problem: problem.to_owned() }
-        }
-        error => error,
-    }
 }
 
 /// Checks that the user has `right` to a directory of files. The files of an index may hold any key's data.

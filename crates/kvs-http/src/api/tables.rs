@@ -9,6 +9,7 @@ use axum::extract::{FromRequest, Request};
 use kvs::env::uncancelled;
 use kvs::{Indexes, JsonRecord, Kvs, Table};
 use kvs_frontend::access;
+use kvs_frontend::message::redact_index_error;
 use kvs_frontend::parse::json::value;
 use kvs_transfer::columns;
 use kvs_transfer::columns::query::Words;
@@ -101,11 +102,8 @@ async fn create(
     let may_read = access::may_read(&user, kvs.selected_database(), name.as_bytes());
     // Building the indexes continues even if the client disconnects.
     uncancelled(async move {
-        let table = kvs.table::<Value, JsonRecord>(&*name, &indexes).await;
-        let table = table.map_err(|error| match error {
-            kvs::Error::Table(error) => access::redact_index_error(error, may_read).into(),
-            error => error,
-        })?;
+        let table = kvs.entities().table::<Value, JsonRecord>(&*name, &indexes).await;
+        let table = table.map_err(|error| redact_index_error(error, may_read))?;
         if !types.is_empty() {
             table.declare_columns(&types).await?;
         }

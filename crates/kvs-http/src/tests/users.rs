@@ -364,4 +364,11 @@ async fn table_errors_show_a_write_only_user_no_stored_key() {
         let (status, error) = send(&at, user, "put", url, body).await;
         assert_eq!((status, error.contains("secret")), (400, user == "default"), "{error}");
     }
+    send(&at, "default", "put", "/v1/tables/u", r#"{"unique":[["team"]]}"#).await;
+    send(&at, "default", "put", "/v1/tables/u/records/c", r#"{"team":2}"#).await;
+    let (_, export) = send(&at, "default", "get", "/v1/export/u", "").await;
+    for user in ["writer", "default"] {
+        let (status, error) = send(&at, user, "post", "/v1/import/t", &export).await;
+        assert_eq!((status, error.contains("secret")), (400, user == "default"), "{error}");
+    }
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use kvs::{Columns, Indexes, JsonRecord, Table};
-use kvs_frontend::access::redact_index_error;
+use kvs_frontend::message::redact_index_error;
 use kvs_frontend::parse::json;
 use kvs_transfer::columns;
 use kvs_transfer::columns::query::{self, Words};

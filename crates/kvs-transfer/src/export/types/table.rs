@@ -8,6 +8,7 @@ use std::num::NonZeroU32;
 use async_trait::async_trait;
 use kvs::{CallOptions, Column, ColumnType, DbaError, Indexes, JsonRecord, Kvs, Table, TableRow};
 use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message::redact_index_error;
 use kvs_frontend::parse::date;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -93,8 +94,9 @@ impl DataType for Tables {
         if has_new_key {
             declaration.key.clone_from(&job.options.key);
         }
-        job.run(Records { kvs, name, table, declaration, has_new_key, notes: BTreeMap::new() })
-            .await
+        let may_read = job.options.rights.as_ref().is_none_or(|it| it.may_read(name.as_bytes()));
+        let notes = BTreeMap::new();
+        job.run(Records { kvs, name, table, declaration, has_new_key, may_read, notes }).await
     }
 }
 
@@ -183,6 +185,8 @@ struct Records {
     declaration: Declaration,
     /// Whether other fields than in the exported table form the key.
     has_new_key: bool,
+    /// Whether errors may name stored records.
+    may_read: bool,
     /// A note for each column with a reformatted value.
     notes: BTreeMap<String, String>,
 }
@@ -226,7 +230,8 @@ impl Importer for Records {
         let all = indexes.iter().fold(Indexes::new().key(key), |all, Index { fields, unique }| {
             if *unique { all.unique(fields) } else { all.on(fields) }
         });
-        self.kvs.table::<Value, JsonRecord>(&*self.name, &all).await?;
+        let declared = self.kvs.entities().table::<Value, JsonRecord>(&*self.name, &all).await;
+        declared.map_err(|error| redact_index_error(error, self.may_read))?;
         if *typed {
             self.table.declare_columns(columns).await?;
         }
