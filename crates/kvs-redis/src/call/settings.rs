@@ -245,11 +245,20 @@ impl Server {
         if self.settings.confirmed().is_none()
             && let Err(cause) = self.stored_settings(Consistency::Linearizable).await
         {
+            let down = self.members_down().join(", ");
+            let awaited = if down.is_empty() { down } else { format!(" (waiting for {down})") };
             return Err(ErrorReply::unavailable(format_args!(
-                "this node can't read the ring's settings: {cause}"
+                "this node can't read the ring's settings{awaited}: {cause}"
             )));
         }
         self.known_settings().map(drop)
+    }
+
+    fn members_down(&self) -> Vec<String> {
+        let Some(node) = self.kvs.node() else { return Vec::new() };
+        let Some(layout) = node.layout() else { return Vec::new() };
+        let others = layout.members().values().filter(|it| it.id != node.id());
+        others.filter(|it| !node.logs().is_up(it.id)).map(|it| it.name.clone()).collect()
     }
 }
 

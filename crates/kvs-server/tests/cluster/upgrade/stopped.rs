@@ -66,9 +66,11 @@ fn a_node_says_why_it_waits_and_a_late_one_catches_up() {
     let reason = "upgrades itself once most of its nodes run this release";
     cluster[0].wait_for_http("/readyz", reason);
     assert_contains(&cluster[0].run(&["ring", "status"]), &[reason]);
-    for write in ["RING.PUT device offline", "SET greeting bye"] {
-        assert_contains(&cluster[0].redis(write), &["-UNAVAILABLE", reason]);
-    }
+    assert_contains(&cluster[0].redis("RING.PUT device offline"), &["-UNAVAILABLE", reason]);
+    assert_contains(
+        &cluster[0].redis("SET greeting bye"),
+        &["-UNAVAILABLE", "waiting for n", reason],
+    );
     for n in 1..3 {
         cluster[n].start();
         assert_upgraded(&cluster.nodes()[..=n], Third);
