@@ -91,3 +91,10 @@ fn repeated_backups_do_not_starve_a_repair() {
     let scenario = Scenario::new(15_192, Some(3)).during(&[Rebalance, Restore, Upgrade, Import]);
     assert_eq!(run(scenario.with_bad_disk()).violations, []);
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_cancelled_join_leaves_a_majority_of_the_voters() {
+    let scenario = Scenario::new(18_006, Some(3)).during(&[Rebalance, Builds, Move]);
+    assert_eq!(run(scenario.with_bad_disk()).violations, []);
+}

@@ -15,7 +15,7 @@
 //! The first node [bootstraps](Consensus::found) a cluster, and others [join](Consensus::join) through any member. The
 //! *voter reconciler* on the leader then replicates the log to the new node and assigns the voters, spread over zones:
 //! one for up to two members, three for three or four, and five for five or more. A leaving member is first demoted to
-//! a learner, then removed.
+//! a learner, then removed. So is a member whose join is cancelled.
 //!
 //! # When nodes fail
 //! A leader that is silent for the election timeout is replaced. Without a majority of the voters the layout can't
@@ -26,6 +26,7 @@
 
 mod bootstrap;
 mod config;
+mod demotion;
 mod disk;
 mod error;
 mod format;
@@ -150,15 +151,16 @@ impl Consensus {
         let raft = Raft::new(RaftId(id), raft_config, caller.clone(), log, machine).await?;
         // After this call, the metrics reflect the state on disk.
         raft.with_raft_state(|_| ()).await?;
+        let proposer =
+            Proposer::new(id, raft.clone(), published.clone(), caller.clone(), admission);
         let reconciler = VoterReconciler {
             id,
             raft: raft.clone(),
             published: published.clone(),
             caller: caller.clone(),
             config: config.clone(),
+            demotions: proposer.demotions.clone(),
         };
-        let proposer =
-            Proposer::new(id, raft.clone(), published.clone(), caller.clone(), admission);
         let reconciler = Background::run(reconciler.run());
         Ok(Self {
             id,

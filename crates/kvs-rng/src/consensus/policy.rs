@@ -38,6 +38,13 @@ pub(crate) struct View<'a> {
     pub(crate) stable: &'a dyn Fn(NodeId) -> bool,
 }
 
+impl View<'_> {
+    /// Returns whether `step` raises the number of voters.
+    pub(crate) fn grows_by(&self, step: &Step) -> bool {
+        matches!(step, Step::Vote(next) if self.voters.iter().all(|it| it.len() < next.len()))
+    }
+}
+
 /// One membership change towards the desired configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {

@@ -16,6 +16,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::config::{Decision, Proposal, Raft};
+use super::demotion::{Demotion, Demotions};
 use super::network::Caller;
 use super::published::Published;
 use super::wire::{ProposeMessage, Proposed, Response, Update};
@@ -85,6 +86,7 @@ pub(crate) struct Proposer {
     saves: parking_lot::Mutex<Option<(u64, Instant)>>,
     /// Whether this node declines to lead, because it could not store an entry.
     pub(super) is_stalled: AtomicBool,
+    pub(super) demotions: Demotions,
 }
 
 impl Proposer {
@@ -96,8 +98,20 @@ impl Proposer {
         admission: Arc<dyn Admission>,
     ) -> Self {
         let (permits, lock) = (Semaphore::new(PROPOSALS_MAX), Mutex::new(()));
-        let (waits, saves, is_stalled) = Default::default();
-        Self { id, raft, published, caller, admission, permits, lock, waits, saves, is_stalled }
+        let (waits, saves, is_stalled, demotions) = Default::default();
+        Self {
+            id,
+            raft,
+            published,
+            caller,
+            admission,
+            permits,
+            lock,
+            waits,
+            saves,
+            is_stalled,
+            demotions,
+        }
     }
 
     /// Applies a change through the leader within `deadline`.
@@ -263,6 +277,10 @@ impl Proposer {
             if let Err(error) = Layout::decode(&next.encode()) {
                 return refused(&layout, error);
             }
+            let _demotion = match self.demote_cancelled(update, &layout, &next).await {
+                Ok(demotion) => demotion,
+                Err(answer) => return answer,
+            };
             let proposal = Proposal { base: Some(layout.version()), next: next.clone() };
             submitted.store(true, Ordering::SeqCst);
             match self.raft.client_write(proposal).await {
@@ -279,6 +297,22 @@ impl Proposer {
                 Err(error) => return Proposed::Unknown(error.to_string()),
             }
         }
+    }
+
+    /// Demotes the voters whose join `update` cancels. They stay learners until the result is dropped.
+    async fn demote_cancelled(
+        &self,
+        update: Update<'_>,
+        layout: &Layout,
+        next: &Layout,
+    ) -> Result<Option<Arc<Demotion>>, Proposed> {
+        let removes_members = next.members().len() < layout.members().len();
+        if !removes_members || !matches!(update, Update::Change(Change::Cancel)) {
+            return Ok(None);
+        }
+        let reason = "the joining nodes still vote on the layout; start the other members that are down, and retry";
+        let demotion = self.demotions.request(next.clone()).await;
+        demotion.map(Some).ok_or_else(|| Proposed::NotNow(reason.to_owned()))
     }
 
     /// Returns the layout after `change` and whether it needs a rebalance, or the final result if there is nothing to

@@ -11,6 +11,7 @@ use openraft::{ChangeMembers, RaftMetrics, ServerState};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::config::{ConsensusConfig, Peer, Raft, RaftId};
+use super::demotion::Demotions;
 use super::network::Caller;
 use super::policy::{Step, View, next_step};
 use super::published::Published;
@@ -31,6 +32,7 @@ pub(crate) struct VoterReconciler {
     pub(crate) published: Published,
     pub(crate) caller: Caller,
     pub(crate) config: ConsensusConfig,
+    pub(crate) demotions: Demotions,
 }
 
 /// The nodes that are behind, each with the index that it has reached and the time of its next warning.
@@ -126,6 +128,8 @@ impl VoterReconciler {
         since: Instant,
         up_since: &mut BTreeMap<NodeId, Instant>,
     ) -> Option<Step> {
+        // In this order, a change that finishes concurrently is seen in one of the two.
+        let demotion = self.demotions.current();
         let layout = self.published.layout()?;
         let membership = metrics.membership_config.membership();
         // A removed leader is about to step down, so leave the rest to its successor.
@@ -141,7 +145,9 @@ impl VoterReconciler {
             id != self.id && heard.elapsed() > self.config.voter_grace
         };
         let responsive = |id: NodeId| {
-            let heard = self.caller.heard(id);
+            // A demotion must not rely on a node that has just failed.
+            let is_current = |at: &Instant| demotion.as_ref().is_none_or(|it| *at > it.started);
+            let heard = self.caller.heard(id).filter(is_current);
             id == self.id || heard.is_some_and(|at| at.elapsed() < self.config.election_max)
         };
         let up = layout.members().keys().copied().filter(|id| responsive(*id));
@@ -161,7 +167,20 @@ impl VoterReconciler {
             responsive: &responsive,
             stable: &stable,
         };
-        next_step(&layout, &view)
+        let Some(demotion) = &demotion else {
+            // An entry that isn't applied yet may cancel the join of a node that would be promoted.
+            let may_be_cancelled = layout.progress().is_some()
+                && metrics.last_applied.map(|it| it.index) < metrics.last_log_index;
+            return next_step(&layout, &view).filter(|it| !(may_be_cancelled && view.grows_by(it)));
+        };
+        if view.voters.iter().flatten().any(|id| demotion.next.member(*id).is_none()) {
+            // Until the change is made, its nodes are members, and need the log.
+            return next_step(&demotion.next, &view).filter(|it| !matches!(it, Step::Dismiss(_)));
+        }
+        if *metrics.membership_config.log_id() <= metrics.last_applied {
+            demotion.done.notify_one();
+        }
+        None
     }
 
     async fn take(&self, step: &Step) -> Result<(), String> {

@@ -114,6 +114,8 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 const ENTER_MAX: Duration = Duration::from_secs(5);
 /// The pause before retrying a change that was deferred.
 const CHANGE_PAUSE: Duration = Duration::from_millis(500);
+/// The time for two attempts to cancel. A retry that is cut short would report a timeout instead of the reason.
+const CANCEL_RETRY_MIN: Duration = Duration::from_secs(8);
 /// How long a shutdown waits for in-flight requests.
 const DRAIN: Duration = Duration::from_secs(5);
 
@@ -438,8 +440,11 @@ impl Node {
         let until = Instant::now() + CHANGE_TIMEOUT;
         loop {
             let left = until.saturating_duration_since(Instant::now());
-            match self.consensus.propose(&change()?, left).await {
-                Err(ProposeError::NotNow(_)) if left > CHANGE_PAUSE => sleep(CHANGE_PAUSE).await,
+            let change = change()?;
+            let needed =
+                if matches!(change, Change::Cancel) { CANCEL_RETRY_MIN } else { CHANGE_PAUSE };
+            match self.consensus.propose(&change, left).await {
+                Err(ProposeError::NotNow(_)) if left > needed => sleep(CHANGE_PAUSE).await,
                 // Wait for the new layout, so that the caller's next request sees it.
                 Ok(layout) => {
                     let _ = timeout(ENTER_MAX, self.layouts.reach(layout.version())).await;

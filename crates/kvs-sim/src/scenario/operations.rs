@@ -18,11 +18,6 @@ impl Scenario {
         // The layout must not change while a node runs on an old directory.
         self.faults.retain(|(_, it)| !matches!(it, Fault::PutBack(_)));
         self.faults.iter_mut().for_each(|(at_ms, _)| *at_ms += QUIET_MS);
-        // A cancelled join stops its nodes while they may still vote. With a lost node, that takes `recover-voters`.
-        if operations.contains(&Operation::Rebalance) && self.has(|it| matches!(it, Fault::Lose(_)))
-        {
-            self.faults.retain(|(_, it)| *it != Fault::Cancel);
-        }
         let joining = usize::from(operations.contains(&Operation::Rebalance));
         Self {
             nodes: self.nodes + joining,

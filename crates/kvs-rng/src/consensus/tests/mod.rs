@@ -1,6 +1,7 @@
 //! Single-threaded clusters on paused time, with links that can be cut.
 
 mod bootstrap;
+mod cancel;
 mod chaos;
 mod disks;
 mod failures;
@@ -106,13 +107,20 @@ struct Cluster {
     net: Arc<Net>,
     stores: BTreeMap<u8, Store>,
     config: ConsensusConfig,
+    admission: Arc<dyn Admission>,
     seed: u64,
 }
 
 impl Cluster {
     fn new(seed: u64) -> Self {
         let config = ConsensusConfig::default();
-        Self { net: Arc::default(), stores: BTreeMap::new(), config, seed }
+        Self {
+            net: Arc::default(),
+            stores: BTreeMap::new(),
+            config,
+            admission: Arc::new(AdmitAll),
+            seed,
+        }
     }
 
     /// Creates a cluster of nodes 1 to `nodes`, with its voters assigned.
@@ -148,7 +156,8 @@ impl Cluster {
         let link = Arc::new(NetLink { net: self.net.clone(), me: id(n) });
         let (env, _) = Env::manual(0, self.seed + u64::from(n));
         let config = self.config.clone();
-        let node = Consensus::start(id(n), &store, link, Arc::new(AdmitAll), &env, config).await;
+        let node =
+            Consensus::start(id(n), &store, link, self.admission.clone(), &env, config).await;
         self.net.nodes.lock().unwrap().insert(id(n), Arc::new(node.unwrap()));
     }
 
