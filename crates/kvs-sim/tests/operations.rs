@@ -98,3 +98,10 @@ fn a_cancelled_join_leaves_a_majority_of_the_voters() {
     let scenario = Scenario::new(18_006, Some(3)).during(&[Rebalance, Builds, Move]);
     assert_eq!(run(scenario.with_bad_disk()).violations, []);
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn an_uncommitted_entry_does_not_block_the_repair_of_one_of_two_replicas() {
+    let scenario = Scenario::new(19_138, Some(3)).during(&[Builds, Import]);
+    assert_eq!(run(scenario.with_bad_disk()).violations, []);
+}

@@ -51,12 +51,34 @@ pub(crate) fn is_majority(layout: &Layout, bucket: Bucket, has: impl Fn(NodeId) 
     of(old) && new.is_none_or(of)
 }
 
+/// Returns whether each committed entry was acknowledged by one of the nodes for which `has` is true.
+pub(crate) fn intersects_commits(
+    layout: &Layout,
+    bucket: Bucket,
+    has: impl Fn(NodeId) -> bool,
+) -> bool {
+    let (set, _) = layout.replica_sets(bucket);
+    // A set of fewer than N nodes may have lost a member that was part of a majority.
+    let voters = usize::from(set.quorum.n).max(set.nodes.len() + set.gone);
+    set.nodes.iter().filter(|node| has(**node)).count() * 2 >= voters
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layout::Change;
     use crate::layout::tests::{node, third_joins};
+    use crate::layout::{Change, Quorum};
     use crate::log::Epoch;
+
+    #[test]
+    fn one_of_two_replicas_has_all_commits_only_if_there_never_was_a_third() {
+        let of_three = third_joins(4).0;
+        let of_two = of_three.apply(&Change::SetQuorum(Quorum { n: 2, w: 2, r: 1 })).unwrap();
+        let is_first = |id| id == node(0).id;
+        assert!(intersects_commits(&of_two, Bucket(0), is_first));
+        assert!(!intersects_commits(&of_three, Bucket(0), is_first));
+        assert!(intersects_commits(&of_three, Bucket(0), |_| true));
+    }
 
     #[test]
     fn the_position_covers_all_that_a_majority_may_have_committed() {

@@ -1,7 +1,8 @@
 //! Finds out whether other replicas can make up for this node's damaged buckets.
 //!
 //! A damaged bucket is mostly intact, and may hold the only copy of a write. So the node discards nothing until another replica has
-//! an undamaged copy that is at least as new. The last replica with a write therefore never gives it up.
+//! an undamaged copy that is at least as new, or the others must have every committed entry. The last replica with a write therefore
+//! never gives it up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Member};
 use crate::log::Position;
-use crate::log::tails::{Tail, is_majority};
+use crate::log::tails::{Tail, intersects_commits, is_majority};
 use crate::node::methods::not_ready;
 use crate::peers::Layouts;
 use crate::transport::Fault;
@@ -129,12 +130,15 @@ impl DiskSupervisor {
                 tail.unwrap_or_default(),
             );
             // A bucket that is reset counts towards no quorum, so the others must be able to do without it.
-            let has_quorum =
-                is_majority(layout, bucket, |it| copy_at(it).is_some_and(|it| !it.is_in_doubt));
+            let is_intact = |node: NodeId| copy_at(node).is_some_and(|it| !it.is_in_doubt);
+            let has_quorum = is_majority(layout, bucket, is_intact);
+            // Without a quorum, no new owner overtakes the uncommitted end of this node's log, so waiting would never end.
+            let has_commits =
+                tail.is_some() && !has_quorum && intersects_commits(layout, bucket, is_intact);
             let silent =
                 Vec::from_iter(others.filter(|node| !has_quorum && !replies.contains_key(node)));
             survey.awaited.extend(&silent);
-            let verdict = match has_copy {
+            let verdict = match has_copy || has_commits {
                 true if silent.is_empty() => &mut survey.covered,
                 true => continue,
                 false => &mut survey.without_copy,
