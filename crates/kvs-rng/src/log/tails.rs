@@ -57,10 +57,14 @@ pub(crate) fn intersects_commits(
     bucket: Bucket,
     has: impl Fn(NodeId) -> bool,
 ) -> bool {
-    let (set, _) = layout.replica_sets(bucket);
-    // A set of fewer than N nodes may have lost a member that was part of a majority.
-    let voters = usize::from(set.quorum.n).max(set.nodes.len() + set.gone);
-    set.nodes.iter().filter(|node| has(**node)).count() * 2 >= voters
+    let of = |set: ReplicaSet<'_>| {
+        // A set of fewer than N nodes may have lost a member that was part of a majority.
+        let voters = usize::from(set.quorum.n).max(set.nodes.len() + set.gone);
+        set.nodes.iter().filter(|node| has(**node)).count() * 2 >= voters
+    };
+    // The new replicas may already be committing without the old ones.
+    let (old, new) = layout.replica_sets(bucket);
+    of(old) && new.is_none_or(of)
 }
 
 #[cfg(test)]

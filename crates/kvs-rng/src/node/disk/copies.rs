@@ -133,8 +133,10 @@ impl DiskSupervisor {
             let is_intact = |node: NodeId| copy_at(node).is_some_and(|it| !it.is_in_doubt);
             let has_quorum = is_majority(layout, bucket, is_intact);
             // Without a quorum, no new owner overtakes the uncommitted end of this node's log, so waiting would never end.
-            let has_commits =
-                tail.is_some() && !has_quorum && intersects_commits(layout, bucket, is_intact);
+            let has_commits = tail.is_some()
+                && !has_quorum
+                && newest.as_ref().is_none_or(|it| it.since(bucket) == layout.since(bucket))
+                && intersects_commits(layout, bucket, is_intact);
             let silent =
                 Vec::from_iter(others.filter(|node| !has_quorum && !replies.contains_key(node)));
             survey.awaited.extend(&silent);
