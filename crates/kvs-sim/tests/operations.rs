@@ -105,3 +105,10 @@ fn an_uncommitted_entry_does_not_block_the_repair_of_one_of_two_replicas() {
     let scenario = Scenario::new(19_138, Some(3)).during(&[Builds, Import]);
     assert_eq!(run(scenario.with_bad_disk()).violations, []);
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_replay_equals_a_ring_whose_clocks_were_a_year_ahead() {
+    let scenario = Scenario::new(20_234, Some(3)).during(&[Rebalance, Move, MassExpiry]);
+    assert_eq!(run(scenario.with_shipping().with_bad_disk()).violations, []);
+}

@@ -20,6 +20,8 @@ use crate::world::World;
 const CATCHING_UP_MS: u64 = 60_000;
 /// The number of random times to replay.
 const TIMES: usize = 3;
+/// A lead of the ring's time that only a majority of fast clocks causes.
+const FAR_AHEAD_MS: u64 = 12 * 3_600_000;
 const REPLAYS: &str = "a backup can be replayed";
 
 /// A ring's contents, and its time after they were read.
@@ -137,6 +139,12 @@ impl Driver<'_> {
         let start_ms = ring.world.machines.first().map_or(0, |it| it.clock.now_ms());
         ring.apply(Fault::Sleep(point.time_ms.saturating_sub(start_ms)));
         ring.until_healthy()?;
+        // Most clocks may have been far ahead. The ring's time then stays ahead, but GC follows the corrected clocks.
+        let system_ms = self.world.machines.iter().map(|it| it.clock.now_ms()).min();
+        let lead_ms = point.time_ms.saturating_sub(system_ms.unwrap_or(u64::MAX));
+        if lead_ms > FAR_AHEAD_MS {
+            ring.apply(Fault::Clock(0, -lead_ms.cast_signed()));
+        }
         let load = Probe::new(move |_, kvs| {
             let path = archive.path();
             async move { Ok(kvs.load(path, drop).await.map(drop)?) }
