@@ -211,17 +211,23 @@ fn a_node_reports_a_write_that_blocks_its_only_worker() {
     until_true("no write blocks the worker", || {
         let mut writer = Raw::send(node.addresses().resp, "AUTH secret\r\nSET key before");
         assert_eq!([writer.line(), writer.line()], ["+OK\r\n"; 2]);
+        let stalls = || node.log().matches("the disk has stalled: ").count();
+        let earlier = stalls();
         hang(&node, &["write"]);
         writer.write("SET key during");
+        // The worker could accept an earlier probe just before it blocks.
+        until_true("the stall is not logged", || stalls() > earlier);
         node.wait_for_http("/readyz", STALLED);
         let is_blocked = node.get("/healthz").contains(STALLED);
         if !is_blocked {
             resume(&node, &["write"]);
             node.wait_for_http("/readyz", "HTTP/1.1 200 ");
+            until_true("the stall does not end", || {
+                node.log().matches("the disk responds again").count() >= stalls()
+            });
         }
         is_blocked
     });
-    node.wait_for_log("the disk has stalled");
     for path in ["/healthz", "/readyz", "/servez"] {
         assert_contains(&node.get(path), &["HTTP/1.1 503 ", STALLED, "has been running for"]);
     }
