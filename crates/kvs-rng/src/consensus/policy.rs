@@ -39,9 +39,9 @@ pub(crate) struct View<'a> {
 }
 
 impl View<'_> {
-    /// Returns whether `step` raises the number of voters.
-    pub(crate) fn grows_by(&self, step: &Step) -> bool {
-        matches!(step, Step::Vote(next) if self.voters.iter().all(|it| it.len() < next.len()))
+    /// Returns whether `step` makes a learner a voter.
+    pub(crate) fn is_promotion(&self, step: &Step) -> bool {
+        matches!(step, Step::Vote(next) if !self.voters.iter().any(|it| next.is_subset(it)))
     }
 }
 
@@ -142,4 +142,30 @@ fn swap_between_zones(
 fn voters_in_zone(layout: &Layout, chosen: &BTreeSet<NodeId>, node: NodeId) -> usize {
     let zone = |id: NodeId| layout.member(id).map(|member| member.zone.as_str());
     chosen.iter().filter(|id| zone(**id) == zone(node)).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_swap_is_a_promotion() {
+        let id = |byte: u8| NodeId::from_bytes([byte; 16]);
+        let ids = |bytes: &[u8]| bytes.iter().copied().map(id).collect::<BTreeSet<_>>();
+        let mut view = View {
+            leader: id(1),
+            nodes: BTreeMap::new(),
+            voters: vec![ids(&[1, 2, 3])],
+            caught_up: &|_| true,
+            silent: &|_| false,
+            responsive: &|_| true,
+            stable: &|_| true,
+        };
+        let swap = Step::Vote(ids(&[1, 2, 4]));
+        assert!(view.is_promotion(&swap));
+        assert!(!view.is_promotion(&Step::Vote(ids(&[1]))));
+        // A joint configuration has promoted the node already.
+        view.voters.push(ids(&[1, 2, 4]));
+        assert!(!view.is_promotion(&swap));
+    }
 }

@@ -171,7 +171,8 @@ impl VoterReconciler {
             // An entry that isn't applied yet may cancel the join of a node that would be promoted.
             let may_be_cancelled = layout.progress().is_some()
                 && metrics.last_applied.map(|it| it.index) < metrics.last_log_index;
-            return next_step(&layout, &view).filter(|it| !(may_be_cancelled && view.grows_by(it)));
+            return next_step(&layout, &view)
+                .filter(|it| !(may_be_cancelled && view.is_promotion(it)));
         };
         if view.voters.iter().flatten().any(|id| demotion.next.member(*id).is_none()) {
             // Until the change is made, its nodes are members, and need the log.
