@@ -15,8 +15,6 @@ use tokio::time::{Instant, sleep};
 use crate::cli::connect::ConnectArgs;
 
 const POLL: Duration = Duration::from_millis(250);
-/// How often the scrub is requested if a member doesn't answer. A busy member may just be late.
-const START_ATTEMPTS: usize = 5;
 /// How long the command waits for a member that is silent or stalled, or whose repair is blocked.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// To accept a loss, the node copies its whole store.
@@ -45,11 +43,16 @@ async fn ask(server: &Connection, keyword: Option<&str>) -> Result<ScrubReport> 
     Ok(serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?)
 }
 
+/// Requests the scrub, and again when a silent member answers. That member may have been busy, or reconnecting.
 async fn start(server: &Connection) -> Result<Vec<Member>> {
     let mut members = Vec::from_iter(ask(server, None).await?.members.into_iter().map(Member::new));
-    for _ in 1..START_ATTEMPTS {
-        if members.iter().all(|member| member.before.is_some()) {
-            break;
+    let deadline = Instant::now() + PATIENCE;
+    while members.iter().any(|it| it.before.is_none()) && Instant::now() < deadline {
+        sleep(POLL).await;
+        let report = ask(server, Some("STATUS")).await?;
+        members.iter_mut().for_each(|it| it.update(&report));
+        if !members.iter().any(|it| it.before.is_none() && it.latest.disk.is_some()) {
+            continue;
         }
         let report = ask(server, None).await?;
         for member in &mut members {
