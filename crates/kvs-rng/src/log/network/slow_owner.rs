@@ -226,6 +226,12 @@ impl PeerHealth {
         is_late
     }
 
+    /// Returns whether a peer is [slow](Self::is_slow), and a recent probe has confirmed that. A node that may have recovered
+    /// keeps its buckets until it is late again.
+    pub(crate) fn is_still_slow(&self, node: NodeId) -> bool {
+        self.is_slow(node) && self.latency.recently_late(node).is_some()
+    }
+
     /// Returns whether a peer's replies are late, and its load doesn't explain that.
     pub(crate) fn is_slow(&self, node: NodeId) -> bool {
         node != self.me

@@ -45,7 +45,7 @@ impl Driver {
             });
             let answers: BTreeMap<_, _> = join_all(asked).await.into_iter().flatten().collect();
             let mut owners = answers.iter().filter(|(_, owns)| **owns).map(|(node, _)| *node);
-            if let Some(owner) = owners.find(|node| !self.peers.is_slow(*node)) {
+            if let Some(owner) = owners.find(|node| !self.peers.is_still_slow(*node)) {
                 return PreVote::OwnedBy(owner);
             }
             if voters.majority(|node| node == self.id || answers.contains_key(&node)) {

@@ -234,7 +234,7 @@ impl Driver {
     fn is_slow_owner(&self, node: NodeId, bucket: Option<&BucketLog>) -> bool {
         let is_cooling_down =
             |bucket: &BucketLog| bucket.lock().taken.is_some_and(|at| at.elapsed() < COOLDOWN);
-        self.peers.is_slow(node) && !bucket.is_some_and(is_cooling_down)
+        self.peers.is_still_slow(node) && !bucket.is_some_and(is_cooling_down)
     }
 
     /// Returns whether `node` is up and claims to own the bucket or to be taking it over, or whether this node is too

@@ -84,6 +84,26 @@ async fn an_owner_that_is_late_because_of_its_load_keeps_its_buckets() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_owner_that_has_recovered_keeps_its_buckets() {
+    let cluster = cluster_of_adders().await;
+    let replicas = cluster.replicas("a");
+    let (owner, client) = (cluster.ids[replicas[0]], cluster.logs(replicas[1]).unwrap());
+    for n in 0..6 {
+        add(&cluster, n % 3, "a").await;
+    }
+    cluster.world.slow.lock().insert(owner);
+    for _ in 0..10 {
+        client.owners().call(owner, ADD, b"a".to_vec(), PATIENCE).await.unwrap();
+    }
+    assert_eq!(client.owners().owner(b"a"), Owner::Here);
+
+    cluster.world.slow.lock().clear();
+    sleep(Duration::from_secs(15)).await;
+    add(&cluster, replicas[1], "a").await;
+    assert_eq!(client.owners().owner(b"a"), Owner::At(owner));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_slow_owner_loses_its_buckets_once() {
     let cluster = cluster_of_adders().await;
     let replicas = cluster.replicas("a");
