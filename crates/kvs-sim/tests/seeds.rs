@@ -610,3 +610,8 @@ in_parts!(many_bad_disks_lose_nothing, u64, 1..=24, |seeds| {
         survive_bad_disk(Scenario { workloads: vec!["hash"], ..basic(seed, 3) }.with_bad_disk());
     }
 });
+
+#[test]
+fn the_successors_of_a_stalled_owner_do_not_depose_each_other() {
+    survive_bad_disk(Scenario::new(24_106, Some(3)).with_bad_disk());
+}

@@ -58,8 +58,8 @@ pub(crate) struct BucketLog {
     pub(crate) commands: AtomicUsize,
     /// Each open transaction holds a clone.
     pub(crate) transactions: Arc<()>,
-    /// The last ownership probe: the node that was asked, the time, and its reply.
-    pub(crate) last_probe: tokio::sync::Mutex<Option<(NodeId, Instant, bool)>>,
+    /// The last ownership probe: the node that was asked, the highest epoch then seen, the time, and the reply.
+    pub(crate) last_probe: tokio::sync::Mutex<Option<(NodeId, Epoch, Instant, bool)>>,
 }
 
 /// The state changes that other tasks wait for.

@@ -360,6 +360,11 @@ impl<P: Payload> Core<P> {
         }
     }
 
+    /// Returns the highest epoch seen so far. It rises when another node begins a take-over.
+    pub(crate) fn highest_seen(&self) -> Epoch {
+        self.highest_seen
+    }
+
     /// Returns this node's epoch if it is the owner or a candidate.
     pub fn epoch(&self) -> Option<Epoch> {
         match &self.role {

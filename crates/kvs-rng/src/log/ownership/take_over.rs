@@ -24,7 +24,7 @@ use crate::log::network::OWNER_QUESTION;
 
 /// The backoff after a failed take-over.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How long the result of an ownership probe is reused.
+/// How long the result of an ownership probe is reused, unless a take-over begins.
 const PROBE_TTL: Duration = Duration::from_millis(200);
 /// How long a bucket that was taken from a slow owner stays put, even if its next owner seems slow too.
 pub(super) const COOLDOWN: Duration = Duration::from_secs(60);
@@ -142,6 +142,7 @@ impl Driver {
             if self.declines(bucket.id) {
                 return Err(error::unavailable("its copy of the bucket is damaged"));
             }
+            let highest = bucket.lock().core.highest_seen();
             let (now, seen) = bucket.progress.seen();
             if let Some(epoch) = now.accepting() {
                 return Ok(epoch);
@@ -171,7 +172,13 @@ impl Driver {
                         sleep(jitter(&self.env, PAUSE)).await;
                     }
                     match timeout_at(until, self.pre_vote(bucket)).await {
-                        Ok(PreVote::TakeOver) if Instant::now() < until => self.take_over(bucket),
+                        Ok(PreVote::TakeOver) if Instant::now() < until => {
+                            // Two candidates would keep deposing each other, so ask a new one first.
+                            if bucket.lock().core.highest_seen() != highest {
+                                continue;
+                            }
+                            self.take_over(bucket);
+                        }
                         Ok(PreVote::OwnedBy(owner)) => return Err(defer_to(bucket, owner)),
                         _ => return Err(no_majority(bucket)),
                     }
@@ -250,15 +257,16 @@ impl Driver {
             return false;
         }
         let mut last_probe = bucket.last_probe.lock().await;
-        if let Some((probed, at, owns)) = *last_probe
-            && probed == node
+        let highest = bucket.lock().core.highest_seen();
+        if let Some((probed, epoch, at, owns)) = *last_probe
+            && (probed, epoch) == (node, highest)
             && at.elapsed() < PROBE_TTL
         {
             return owns;
         }
         let asked = self.peers.ask_owner(bucket.id, node);
         let owns = self.peers.await_reply(node, asked).await.unwrap_or(false);
-        *last_probe = Some((node, Instant::now(), owns));
+        *last_probe = Some((node, highest, Instant::now(), owns));
         owns
     }
 
