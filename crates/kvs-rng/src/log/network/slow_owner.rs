@@ -226,8 +226,8 @@ impl PeerHealth {
         is_late
     }
 
-    /// Returns whether a peer is [slow](Self::is_slow), and a recent probe has confirmed that. A node that may have recovered
-    /// keeps its buckets until it is late again.
+    /// Returns whether a peer is [slow](Self::is_slow), and a probe has confirmed that within [`LATE_WITHIN`]. After that
+    /// time, the node keeps its buckets until it is late again.
     pub(crate) fn is_still_slow(&self, node: NodeId) -> bool {
         self.is_slow(node) && self.latency.recently_late(node).is_some()
     }

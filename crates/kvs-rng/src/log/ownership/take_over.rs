@@ -173,7 +173,7 @@ impl Driver {
                     }
                     match timeout_at(until, self.pre_vote(bucket)).await {
                         Ok(PreVote::TakeOver) if Instant::now() < until => {
-                            // Two candidates would keep deposing each other, so ask a new one first.
+                            // If another node has begun a take-over, probe it first, or the two would keep deposing each other.
                             if bucket.lock().core.highest_seen() != highest {
                                 continue;
                             }
