@@ -112,3 +112,10 @@ fn a_replay_equals_a_ring_whose_clocks_were_a_year_ahead() {
     let scenario = Scenario::new(20_234, Some(3)).during(&[Rebalance, Move, MassExpiry]);
     assert_eq!(run(scenario.with_shipping().with_bad_disk()).violations, []);
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_shipper_that_was_overtaken_reports_no_gap() {
+    let scenario = Scenario::new(25_053, Some(3)).with_shipping().with_bad_disk();
+    assert_eq!(run(scenario).violations, []);
+}

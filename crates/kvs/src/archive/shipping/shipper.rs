@@ -205,12 +205,12 @@ impl Shipper {
             let mut round =
                 match node.logs().begin_round(state.chain, shipped, header.complete_ms).await {
                     Ok(round) => round,
-                    Err(error) => return self.round_failed(state, error).await,
+                    Err(error) => return self.round_failed(state, &last.0.id, error).await,
                 };
             while !round.is_complete() {
                 let runs = match next_segment(&mut round).await {
                     Ok(runs) => runs,
-                    Err(error) => return self.round_failed(state, error).await,
+                    Err(error) => return self.round_failed(state, &last.0.id, error).await,
                 };
                 let Some(stored) = self.store(&last, &round, runs).await? else {
                     // Another node is shipping too, or a retry has found its own first attempt.
@@ -240,8 +240,15 @@ impl Shipper {
         Ok(id.number > 1 && !self.repository()?.exists(&id.at(id.number - 1).name()).await?)
     }
 
-    async fn round_failed(&self, state: &Shipping, error: RoundError) -> Result<()> {
+    async fn round_failed(
+        &self,
+        state: &Shipping,
+        last: &SegmentId,
+        error: RoundError,
+    ) -> Result<()> {
         match error {
+            // Another shipper has stored the missing entries, and the nodes have deleted them since.
+            RoundError::Gap(_) if self.repository()?.last_after(last).await?.is_some() => Ok(()),
             RoundError::Gap(reason) => self.begin_chain(state, Some(reason)).await,
             RoundError::Unavailable(error) => Err(error.into()),
         }
