@@ -119,3 +119,10 @@ fn a_shipper_that_was_overtaken_reports_no_gap() {
     let scenario = Scenario::new(25_053, Some(3)).with_shipping().with_bad_disk();
     assert_eq!(run(scenario).violations, []);
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_write_is_shipped_if_all_clocks_go_back_during_a_restart() {
+    let scenario = Scenario::new(27_052, Some(3)).with_shipping().with_bad_disk();
+    assert_eq!(run(scenario).violations, []);
+}

@@ -75,7 +75,10 @@ impl Driver<'_> {
             Fault::Noise(percent) => world.noise.set(percent),
             Fault::Clock(node, ahead_ms) => self.on(node, |it| it.clock.set_offset(ahead_ms)),
             Fault::Sleep(ms) => world.machines.iter().for_each(|it| it.clock.sleep(ms)),
-            Fault::SetBack(ms) => world.machines.iter().for_each(|it| it.clock.set_back(ms)),
+            Fault::SetBack(ms) => {
+                world.machines.iter().for_each(|it| it.clock.set_back(ms));
+                world.shipping.journal.note_set_back();
+            }
             Fault::Compact(node) => self.on(node, |it| {
                 let own_clock = || ExpiryHorizon::new(Arc::new(it.clock.clone()));
                 let is_unlimited = without == Some(Rule::ExpiryHorizon);

@@ -63,21 +63,32 @@ impl Journal {
         let mut follows = None;
         while context.is_working() {
             let begun_ms = self.clocks.lock().values().map(|clock| clock.now_ms()).min();
-            let (id, mut write) =
+            let (id, write) =
                 (context.world.next_id(), Write { follows, begun_ms, acknowledged_ms: None });
             self.writes.lock().insert(id, write);
             let key = context.kvs.register::<u64>(format!("{PREFIX}{id}")).with(context.options());
-            match key.set(&id).await.map_err(|error| error.outcome()) {
+            let outcome = key.set(&id).await.map_err(|error| error.outcome());
+            self.writes.lock().entry(id).and_modify(|write| match outcome {
                 Ok(()) => {
                     (follows, write.acknowledged_ms) = (Some(id), self.latest_ms(&context.world));
                 }
                 Err(Outcome::NotApplied) => write.begun_ms = None,
                 Err(Outcome::Unknown) => {}
-            }
-            self.writes.lock().insert(id, write);
+            });
             if context.draw.chance(50) {
                 context.pause(PAUSE_MS_MAX).await;
             }
+        }
+    }
+
+    /// Adjusts the start of the pending writes after all system clocks were set back. The clock of a node that doesn't know the
+    /// ring's time yet goes back with them, so its earlier reading is no lower bound.
+    pub(crate) fn note_set_back(&self) {
+        let clocks = self.clocks.lock().clone();
+        let unconfirmed = clocks.values().filter(|clock| !clock.is_confirmed());
+        let Some(slowest_ms) = unconfirmed.map(|clock| clock.now_ms()).min() else { return };
+        for write in self.writes.lock().values_mut().filter(|it| it.acknowledged_ms.is_none()) {
+            write.begun_ms = write.begun_ms.map(|ms| ms.min(slowest_ms));
         }
     }
 
