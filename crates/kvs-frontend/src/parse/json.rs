@@ -91,7 +91,12 @@ fn string_length(text: &str) -> usize {
     end.map_or(text.len(), |end| end + 2)
 }
 
-fn is_too_long(number: &str) -> bool {
+/// Returns whether `number` is an integer that does not fit in 64 bits.
+///
+/// ```
+/// assert!(kvs_frontend::parse::json::is_too_long("18446744073709551616"));
+/// ```
+pub fn is_too_long(number: &str) -> bool {
     let digits = number.strip_prefix('-').unwrap_or(number);
     digits.len() >= 19
         && !digits.starts_with('0')

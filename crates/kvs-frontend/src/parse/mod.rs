@@ -6,6 +6,7 @@ pub mod id_window;
 #[cfg(feature = "search")]
 pub mod index_fields;
 pub mod json;
+pub mod json_number;
 pub mod json_path;
 pub mod period;
 pub mod score;

@@ -143,6 +143,21 @@ async fn a_field_is_a_path_as_in_an_index() {
 }
 
 #[tokio::test]
+async fn conditions_compare_integers_of_any_size() {
+    let record = r#"{"gold":100000000000000000000,"debt":-100000000000000000001,"code":"7"}"#;
+    let cases = [
+        ("gold", r#""at_least":100000000000000000001"#, 412),
+        ("gold", r#""at_least":99999999999999999999"#, 200),
+        ("gold", r#""equals":100000000000000000001"#, 412),
+        ("gold", r#""equals":1e20"#, 200),
+        ("gold", r#""at_least":"1""#, 400),
+        ("debt", r#""at_least":-1e20"#, 412),
+        ("code", r#""equals":7"#, 412),
+    ];
+    check_fields(record, &cases).await;
+}
+
+#[tokio::test]
 async fn a_version_holds_until_its_target_changes() {
     let at = shop().await;
     for (target, change) in [

@@ -3,9 +3,9 @@
 use std::cmp::Ordering;
 
 use axum::http::StatusCode;
-use kvs_frontend::parse::json;
+use kvs_frontend::parse::{json, json_number};
+use serde_json::Value;
 use serde_json::value::RawValue;
-use serde_json::{Number, Value};
 
 use super::read::{Found, Reader, version};
 use super::steps::{CheckStep, Condition, Part};
@@ -57,39 +57,37 @@ fn holds(condition: Condition<'_>, part: Part<'_>, found: &Found) -> bool {
             (Some(found), Some(Value::Number(expected)))
                 if !matches!(part, Part::RecordField(..)) =>
             {
-                to_number(found).is_some_and(|found| compare(&found, &expected).is_eq())
+                compare(&found, &expected.to_string()).is_some_and(Ordering::is_eq)
             }
             (Some(found), Some(expected)) => is_equal(&found, &expected),
             _ => false,
         },
-        (Condition::AtLeast(lowest), None) => compare(&0.into(), lowest).is_ge(),
+        (Condition::AtLeast(lowest), None) => {
+            json_number::compare("0", lowest).is_some_and(Ordering::is_ge)
+        }
         (Condition::AtLeast(lowest), Some(found)) => {
-            parse(found).and_then(to_number).is_some_and(|found| compare(&found, lowest).is_ge())
+            parse(found).and_then(|found| compare(&found, lowest)).is_some_and(Ordering::is_ge)
         }
     }
 }
 
-fn to_number(value: Value) -> Option<Number> {
+/// Compares a value with a JSON number. Returns `None` unless the value is a number, or a string that spells one.
+fn compare(value: &Value, number: &str) -> Option<Ordering> {
     match value {
-        Value::Number(number) => Some(number),
-        Value::String(text) => text.parse().ok(),
+        Value::Number(value) => json_number::compare(&value.to_string(), number),
+        Value::String(text) => json_number::compare(text, number),
         _ => None,
-    }
-}
-
-/// Compares two integers exactly, and other numbers as floats.
-fn compare(one: &Number, other: &Number) -> Ordering {
-    match (one.as_i128(), other.as_i128()) {
-        (Some(one), Some(other)) => one.cmp(&other),
-        // JSON has no NaN.
-        _ => one.as_f64().partial_cmp(&other.as_f64()).unwrap_or(Ordering::Less),
     }
 }
 
 /// Unlike `==`, this treats `1` and `1.0` as equal, because JavaScript can't tell them apart.
 fn is_equal(one: &Value, other: &Value) -> bool {
     match (one, other) {
-        (Value::Number(one), Value::Number(other)) => compare(one, other).is_eq(),
+        (Value::Number(number), value) | (value, Value::Number(number)) => {
+            // Integers beyond 64 bits were parsed as strings.
+            value.as_str().is_none_or(json::is_too_long)
+                && compare(value, &number.to_string()).is_some_and(Ordering::is_eq)
+        }
         (Value::Array(one), Value::Array(other)) => {
             one.len() == other.len() && one.iter().zip(other).all(|(a, b)| is_equal(a, b))
         }
@@ -117,7 +115,7 @@ fn failed(key: &str, part: Part<'_>, condition: Condition<'_>, found: &str) -> A
         Condition::Exists(false) => "be absent".to_owned(),
         Condition::Equals(value) => format!("equal {}", shorten(value.get())),
         Condition::Version(_) => "be unchanged".to_owned(),
-        Condition::AtLeast(lowest) => format!("be at least {lowest}"),
+        Condition::AtLeast(lowest) => format!("be at least {}", shorten(lowest)),
     };
     let problem = format!("{part}{key:?} must {expected}, but is {found}; nothing was changed");
     ApiError::new(StatusCode::PRECONDITION_FAILED, problem).with_code(ErrorCode::ConditionFailed)

@@ -7,14 +7,13 @@ use std::str::FromStr;
 use axum::http::StatusCode;
 use kvs::board::{Mode, Period};
 use kvs_frontend::access::users::Right;
-use kvs_frontend::parse::json;
+use kvs_frontend::parse::{json, json_number};
 use kvs_frontend::types::board::keywords::SubmitMode;
 use kvs_frontend::types::board::parse::{JsonData, JsonScore};
 use kvs_frontend::types::board::reply::SubmitResult;
 use kvs_frontend::types::feed::reply::WrittenEntry;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Number;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
@@ -105,7 +104,7 @@ pub(crate) struct CheckStep {
     version: Option<String>,
     /// The lowest number that the target may hold. An absent target counts as 0.
     #[schema(value_type = Option<f64>)]
-    at_least: Option<Number>,
+    at_least: Option<Box<RawValue>>,
 }
 
 /// A string and its value.
@@ -283,7 +282,7 @@ pub(crate) enum Condition<'a> {
     Exists(bool),
     Equals(&'a RawValue),
     Version(&'a str),
-    AtLeast(&'a Number),
+    AtLeast(&'a str),
 }
 
 impl CheckStep {
@@ -296,7 +295,10 @@ impl CheckStep {
             (Some(exists), None, None, None) => Condition::Exists(exists),
             (None, Some(value), None, None) => Condition::Equals(value),
             (None, None, Some(version), None) => Condition::Version(version),
-            (None, None, None, Some(lowest)) => Condition::AtLeast(lowest),
+            (None, None, None, Some(lowest)) => match json_number::to_float(lowest.get()) {
+                Some(_) => Condition::AtLeast(lowest.get()),
+                None => return Err(invalid("at_least must be a number")),
+            },
             _ => {
                 return Err(invalid(
                     "a check needs exactly one of exists, equals, version and at_least",
