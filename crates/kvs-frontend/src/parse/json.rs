@@ -3,10 +3,26 @@
 use std::borrow::Cow;
 
 use serde_json::Value;
+use serde_json::value::{RawValue, to_raw_value};
 
 /// Parses JSON. An integer that does not fit in 64 bits becomes a string instead of being rounded.
 pub fn read(text: &str) -> serde_json::Result<Value> {
     serde_json::from_str(&exact(text))
+}
+
+/// Formats JSON as one line, without rounding integers.
+///
+/// ```
+/// let line = kvs_frontend::parse::json::one_line("[1,\n18446744073709551617]")?;
+/// assert_eq!(line.get(), "[1,18446744073709551617]");
+/// # Ok::<(), serde_json::Error>(())
+/// ```
+pub fn one_line(text: &str) -> serde_json::Result<Box<RawValue>> {
+    match exact(text) {
+        Cow::Borrowed(_) => to_raw_value(&serde_json::from_str::<Value>(text)?),
+        // JSON has line breaks only between tokens.
+        Cow::Owned(_) => RawValue::from_string(text.replace(['\n', '\r'], "")),
+    }
 }
 
 /// Describes a JSON error without its position, for text that is only a part of a file.

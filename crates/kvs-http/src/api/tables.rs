@@ -10,11 +10,12 @@ use kvs::env::uncancelled;
 use kvs::{Indexes, JsonRecord, Kvs, Table};
 use kvs_frontend::access;
 use kvs_frontend::message::redact_index_error;
-use kvs_frontend::parse::json::value;
+use kvs_frontend::parse::json::{one_line, value};
 use kvs_transfer::columns;
 use kvs_transfer::columns::query::Words;
 use kvs_transfer::table::describe;
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
@@ -49,7 +50,7 @@ struct TablePage {
 struct TableRecord {
     key: Value,
     #[schema(value_type = JsonObject)]
-    record: Value,
+    record: Box<RawValue>,
 }
 
 /// Extracts the text of a record. The table checks that it is a JSON object.
@@ -144,7 +145,7 @@ async fn find(
     let (rows, next) = query.page().await?;
     let warning = words.range_warning(&table, &columns, &by).await;
     let records = rows.into_iter().map(|row| {
-        let record = serde_json::from_str(&row.record.text).map_err(damaged)?;
+        let record = one_line(&row.record.text).map_err(damaged)?;
         Ok(TableRecord { key: row.key, record })
     });
     let records = records.collect::<Result<Vec<_>, ApiError>>()?;

@@ -3,6 +3,30 @@
 use super::*;
 
 #[tokio::test]
+async fn long_integers_are_listed_exactly_and_get_a_warning_in_queries() {
+    let (_directory, at) = node().await;
+    expect(&at, ("put", "/v1/tables/t", "", r#"{"indexes":[["gold"]]}"#), 204, "").await;
+    let long = |last: u32| format!("10000000000000000000{last}");
+    for (key, gold) in (1..).zip([long(1), long(2), long(3), format!("\"{}\"", long(2))]) {
+        let record = format!(r#"{{"gold":{gold}}}"#);
+        expect(&at, ("put", &format!("/v1/tables/t/records/{key}"), "", &record), 201, "").await;
+        expect(&at, ("get", "/v1/tables/t/records", "", ""), 200, &record).await;
+    }
+    let two = long(2);
+    for (query, count, is_warned) in [
+        (format!("equal={two}"), 1, true),
+        (format!("from={two}"), 1, true),
+        (format!("equal=%22{two}%22"), 1, false),
+        (format!("equal={two}e0"), 3, false),
+    ] {
+        let url = format!("/v1/tables/t/records?by=gold&{query}");
+        let (_, page) = ask_json(&at, "get", &url, "").await;
+        let found = (page["records"].as_array().unwrap().len(), page["warning"].is_string());
+        assert_eq!(found, (count, is_warned), "{query}");
+    }
+}
+
+#[tokio::test]
 async fn a_range_that_is_compared_as_strings_gets_a_warning() {
     let (_directory, at) = node().await;
     let declaration = json!({

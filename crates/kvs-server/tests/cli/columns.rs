@@ -140,3 +140,15 @@ fn a_search_index_gives_its_fields_their_types() {
         json!({ "column1": 0, "Player Name": "Kit Marlow", "FG%": 0.5 })
     );
 }
+
+#[test]
+fn integers_of_any_size_are_printed_exactly() {
+    let (store, node) = Node::with_client();
+    let [one, two] = ["100000000000000000001", "100000000000000000002"];
+    node.redis("TABLE.CREATE t INDEX n");
+    node.redis(&format!(r#"TABLE.PUT t 1 '{{"n":{one}}}' 2 '{{"n":{two}}}'"#));
+    let line = format!("{{\"key\":2,\"record\":{{\"n\":{two}}}}}\n");
+    assert!(store.kvs("table query t --json").done().text().ends_with(&line));
+    assert!(store.kvs("table query t").done().text().contains(two));
+    assert_eq!(store.kvs("table get t 2 --json").done().text(), line);
+}

@@ -1,4 +1,5 @@
-//! Detects a range of numbers or dates on a column of strings, which compares them alphabetically.
+//! Detects a range of numbers or dates on a column of strings, which compares them alphabetically, and an integer that a
+//! query reads as a string.
 
 use kvs::{ColumnType, Columns, JsonRecord, Table};
 use kvs_frontend::parse::date;
@@ -12,7 +13,7 @@ use super::visit;
 const SAMPLE_RECORDS: usize = 8;
 
 impl Words {
-    /// Returns a warning if the range may not mean what its author thinks. The query uses the index with `fields`, or the key
+    /// Returns a warning if the query may not mean what its author thinks. The query uses the index with `fields`, or the key
     /// if there are none.
     pub async fn range_warning(
         &self,
@@ -20,6 +21,9 @@ impl Words {
         columns: &Columns,
         fields: &[String],
     ) -> Option<String> {
+        if let Some(warning) = self.long_integer_warning(columns, fields) {
+            return Some(warning);
+        }
         let name = match (fields, columns.key.as_slice()) {
             ([], [key]) => Some(key),
             ([], _) => None,
@@ -44,6 +48,21 @@ impl Words {
             );
         }
         (has_literal && kind.is_some()).then_some(warning)
+    }
+
+    /// Warns about an integer beyond 64 bits, if its field may hold numbers.
+    fn long_integer_warning(&self, columns: &Columns, fields: &[String]) -> Option<String> {
+        let bounds = self.from.iter().chain(&self.to).map(|word| (self.equal.len(), word));
+        self.equal.iter().enumerate().chain(bounds).find_map(|(at, word)| {
+            let column = columns.types.get(fields.get(at)?);
+            let may_hold_numbers = column.is_none_or(|column| column.kind.is_numeric());
+            (may_hold_numbers && json::is_too_long(word)).then(|| {
+                format!(
+                    "{word} exceeds 64 bits, so it is compared as a string; quote it to confirm that, or append \
+                     e0 to compare it as a rounded number"
+                )
+            })
+        })
     }
 }
 

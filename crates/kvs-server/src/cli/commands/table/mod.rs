@@ -12,6 +12,7 @@ use kvs::{
 };
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message;
+use kvs_frontend::parse::json::{exact, one_line};
 use kvs_terminal::Alignment::{Left, Right};
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
@@ -21,6 +22,8 @@ use kvs_transfer::counts::Counts;
 use kvs_transfer::coverage::{Coverage, Indexed};
 use kvs_transfer::export::{self, ImportOptions};
 use kvs_transfer::table::{Load, describe, one_or_list};
+use serde::Serialize;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use crate::cli::args::table::{FieldNames, TableCommand};
@@ -55,7 +58,7 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
             let (_kvs, table) = open(target, &name).await?;
             for key in keys(&table, &key).await? {
                 if let Some(record) = table.get(&key).await? {
-                    let json = json!({ "key": key, "record": value(&record)? });
+                    let json = json_row(key, &record)?;
                     return out.line(record.text, &json);
                 }
             }
@@ -252,13 +255,13 @@ async fn print(
     let mut rows = query.stream();
     let (mut batch, mut is_any) = (Vec::new(), false);
     while let Some(TableRow { key: row_key, record }) = rows.try_next().await? {
-        let record = value(&record)?;
         is_any = true;
         if out.is_json() {
-            out.json(&json!({ "key": row_key, "record": record }))?;
+            out.json(&json_row(row_key, &record)?)?;
             continue;
         }
-        batch.push((row_key, record));
+        let text = exact(&record.text).into_owned();
+        batch.push((row_key, value(&JsonRecord { text, ..record })?));
         if batch.len() == SCREEN_ROWS {
             columns(&std::mem::take(&mut batch), key, out)?;
         }
@@ -320,6 +323,18 @@ fn status(info: &TableInfo, columns: &Columns, out: &mut Output) -> Result {
 
 fn value(record: &JsonRecord) -> Result<Value> {
     Ok(serde_json::from_str(&record.text).map_err(|error| DbaError::decode("record", error))?)
+}
+
+/// A record as `--json` prints it.
+#[derive(Serialize)]
+struct JsonRow {
+    key: Value,
+    record: Box<RawValue>,
+}
+
+fn json_row(key: Value, record: &JsonRecord) -> Result<JsonRow> {
+    let record = one_line(&record.text).map_err(|error| DbaError::decode("record", error))?;
+    Ok(JsonRow { key, record })
 }
 
 fn no_record(name: &str, key: &[String]) -> Failure {
