@@ -54,6 +54,7 @@
 //! - `jobs`: background backup, restore and compaction. `archive_dir`: the directory of backups.
 //! - `validate`: rejects input that a route would ignore. `preconditions`: conditional requests.
 //! - `idempotency`: applies a retried write once. `keyed_request`: recognizes the retry. `stored_response`: what the retry gets.
+//! - `canonical_json`: tells whether two bodies mean the same.
 //! - `listener`: accepts and limits connections. `connection`: serves one, with timeouts.
 //! - `stall_responder`: answers while a hung disk blocks the runtime.
 //! - `request_metrics`: counts and times requests.
@@ -63,6 +64,7 @@ mod app;
 mod archive_dir;
 mod audit;
 mod auth;
+mod canonical_json;
 mod connection;
 mod console;
 mod console_api;

@@ -1,11 +1,12 @@
 //! Reads and writes the records of a table, with keys and values converted to the types of its columns.
 
-use kvs::{Columns, JsonRecord, Table};
+use kvs::{Columns, DbaError, JsonRecord, Table, TableError};
 use kvs_frontend::parse::json::value;
 use kvs_transfer::columns::query;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use super::canonical_json;
 use super::response::{ApiError, ApiResult};
 
 pub(super) async fn columns(table: &Table<Value, JsonRecord>) -> Result<Columns, ApiError> {
@@ -30,7 +31,24 @@ pub(super) async fn write(
     let version = table.info().await?.newest_version();
     let columns = columns(table).await?;
     let text = query::record(&columns, json).map_err(ApiError::bad_request)?;
-    Ok(table.put(&query::key(&columns, key, value), &JsonRecord { version, text }).await?)
+    Ok(put(table, &query::key(&columns, key, value), &JsonRecord { version, text }).await?)
+}
+
+/// Writes a record. An idempotency key covers the record's bytes, so a retry in another spelling is repeated with the stored one.
+async fn put(
+    table: &Table<Value, JsonRecord>,
+    key: &Value,
+    record: &JsonRecord,
+) -> Result<bool, TableError> {
+    let reused = match table.put(key, record).await {
+        Err(error @ TableError::Dba(DbaError::CommandReused { .. })) => error,
+        result => return result,
+    };
+    let meaning = |record: &JsonRecord| canonical_json::parse(record.text.as_bytes());
+    match table.get(key).await? {
+        Some(stored) if meaning(&stored) == meaning(record) => table.put(key, &stored).await,
+        _ => Err(reused),
+    }
 }
 
 /// Deletes a record, and returns whether it existed.

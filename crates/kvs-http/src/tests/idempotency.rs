@@ -138,3 +138,18 @@ async fn a_retry_may_spell_its_url_differently() {
         expect(&at, (method, url, &key(text), body), status, expected).await;
     }
 }
+
+#[tokio::test]
+async fn a_retry_may_spell_its_record_differently() {
+    let (_directory, at) = node().await;
+    expect(&at, ("put", "/v1/tables/t", "", "{}"), 204, "").await;
+    for (text, body, status) in [
+        ("a", r#"{"b":1.0,"a":2}"#, 201),
+        ("a", r#"{ "a": 2, "b": 1 }"#, 201),
+        ("a", r#"{"a":3}"#, 422),
+        ("b", r#"{"a":3}"#, 200),
+        ("a", r#"{"a":3}"#, 422),
+    ] {
+        expect(&at, ("put", "/v1/tables/t/records/1", &key(text), body), status, "").await;
+    }
+}

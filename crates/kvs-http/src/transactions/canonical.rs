@@ -1,36 +1,18 @@
 //! The canonical form of a transaction's JSON, by which a retry is recognized.
 
-use kvs_frontend::parse::json;
-use serde_json::Value;
+use crate::canonical_json;
 
 /// Returns the same bytes for requests that differ only in whitespace, escapes, the order of fields, the notation of numbers, and
 /// arguments that are null. Returns `None` if the JSON is too deeply nested, or has a number that is out of range.
 pub(super) fn encode(body: &[u8]) -> Option<Vec<u8>> {
-    let mut request = json::read(std::str::from_utf8(body).ok()?).ok()?;
+    let mut request = canonical_json::parse(body)?;
     for step in request.get_mut("steps")?.as_array_mut()? {
         for arguments in step.as_object_mut()?.values_mut() {
             // `equals` is the only optional argument in which null is a value.
             arguments.as_object_mut()?.retain(|name, value| name == "equals" || !value.is_null());
         }
     }
-    normalize_numbers(&mut request);
-    request.sort_all_objects();
     serde_json::to_vec(&request).ok()
-}
-
-/// Replaces `1.0` with `1`, because JavaScript can't tell them apart.
-fn normalize_numbers(value: &mut Value) {
-    match value {
-        Value::Array(items) => items.iter_mut().for_each(normalize_numbers),
-        Value::Object(fields) => fields.values_mut().for_each(normalize_numbers),
-        Value::Number(number) if number.is_f64() => {
-            let is_integer = |float: &f64| float.fract() == 0.0 && float.abs() < i64::MAX as f64;
-            if let Some(float) = number.as_f64().filter(is_integer) {
-                *number = (float as i64).into();
-            }
-        }
-        _ => {}
-    }
 }
 
 #[cfg(test)]
