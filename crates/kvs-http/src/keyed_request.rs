@@ -22,6 +22,11 @@ impl KeyedRequest {
         Self { request, alias }
     }
 
+    /// Returns the alias whose presence says that the body with the hash `bytes` had the hash `meaning` in canonical form.
+    pub(crate) fn body_alias(&self, bytes: u64, meaning: u64) -> IdempotentRequest {
+        self.request.alias(&[bytes.to_be_bytes(), meaning.to_be_bytes()].concat())
+    }
+
     /// Returns the reply to an earlier attempt, and adopts that attempt's digest.
     ///
     /// # Errors

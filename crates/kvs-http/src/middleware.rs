@@ -148,7 +148,7 @@ impl Endpoint {
         {
             let (this, steps) = (self.clone(), steps.clone());
             let run = move |body| async move { this.run(&steps, head, body).await.into_response() };
-            return idempotency::once(claim, body, run).await;
+            return idempotency::once(write, claim, body, run).await;
         }
         self.run(steps, head, body).await
     }

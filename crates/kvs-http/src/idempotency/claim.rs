@@ -12,6 +12,7 @@ use kvs::{CallOptions, CommandId, DbaError, Kvs, Outcome, Value};
 use serde::{Deserialize, Serialize};
 
 use super::attempts::{self, Attempt};
+use super::digest::BodyHashes;
 use super::memory::Slot;
 use crate::error::ErrorCode;
 use crate::keyed_request::KeyedRequest;
@@ -52,6 +53,8 @@ pub(crate) struct Claim {
     attempt: Attempt,
     /// Whether running the request twice in a row does the same as running it once.
     is_repeatable: bool,
+    /// The body that this attempt has read.
+    body: Option<BodyHashes>,
 }
 
 impl Claim {
@@ -59,13 +62,13 @@ impl Claim {
     pub(crate) fn new(kvs: &Kvs, name: &str, request: KeyedRequest, is_repeatable: bool) -> Self {
         let names = BTreeSet::from([name.into()]);
         let storage = Storage::Entity { kvs: Box::new(kvs.clone()), names, request };
-        Self { storage, attempt: Attempt::begin(kvs.command_id()), is_repeatable }
+        Self { storage, attempt: Attempt::begin(kvs.command_id()), is_repeatable, body: None }
     }
 
     /// Prepares a claim that only this node knows.
     pub(crate) fn in_memory(slot: Slot, is_repeatable: bool) -> Self {
         let attempt = Attempt::begin(CommandId::new(&Env::system()));
-        Self { storage: Storage::Memory(slot), attempt, is_repeatable }
+        Self { storage: Storage::Memory(slot), attempt, is_repeatable, body: None }
     }
 
     /// Returns the response to an earlier attempt, or else claims the key. The caller must then run the request, and call
@@ -108,6 +111,31 @@ impl Claim {
             let error = error.message();
             tracing::warn!(target: "kvs::http::idempotency::claim", error, "cannot store the response to a request with an idempotency key");
         }
+    }
+
+    /// Notes the request's body for [`end`](Self::end), and returns the digest to store in the response.
+    pub(super) fn set_body(&mut self, body: BodyHashes) -> u64 {
+        self.body = Some(body);
+        match &self.storage {
+            // Nodes of 0.1.2 compare only the bytes.
+            Storage::Entity { .. } => body.bytes,
+            Storage::Memory(_) => body.meaning.unwrap_or(body.bytes),
+        }
+    }
+
+    /// Returns whether `body` means the same as the one for which [`set_body`](Self::set_body) has returned `first`.
+    pub(super) async fn is_same_body(&self, first: u64, body: BodyHashes) -> ApiResult<bool> {
+        if body.bytes == first || body.meaning == Some(first) {
+            return Ok(true);
+        }
+        let (Storage::Entity { kvs, names, request }, Some(meaning)) =
+            (&self.storage, body.meaning)
+        else {
+            return Ok(false);
+        };
+        let alias = request.body_alias(first, meaning);
+        let found = kvs.entities().stored_reply(names, &alias).await;
+        Ok(found.map_err(|error| ApiError::from_outcome(&error, Outcome::Unknown, true))?.is_some())
     }
 
     fn running(&self) -> State {
@@ -157,12 +185,20 @@ impl Claim {
             Storage::Memory(slot) => return slot.store_if(may_replace, new),
         };
         let (options, env, new) = (CallOptions::default(), Env::system(), &new.to_bytes()?);
+        // A body that is already canonical needs no alias.
+        let body = self.body.filter(|body| body.meaning != Some(body.bytes));
         let stored = entities.transact(names.clone(), &options, &env, |step| async move {
             let mut request = request.clone();
             let found = request.find_reply(&step, names).await?;
             match found.map(|bytes| State::from_bytes(&bytes)).transpose()? {
                 Some(state) if !may_replace(&state) => Ok(Some(state)),
-                _ => request.store_reply(&step, names, new.clone()).await.map(|()| None),
+                _ => {
+                    if let Some(BodyHashes { bytes, meaning: Some(meaning) }) = body {
+                        step.store_reply(names, &request.body_alias(bytes, meaning), vec![1])
+                            .await?;
+                    }
+                    request.store_reply(&step, names, new.clone()).await.map(|()| None)
+                }
             }
         });
         let stored: Result<Option<State>, DbaError> = stored.await;

@@ -9,30 +9,67 @@ use axum::http::StatusCode;
 use futures_util::TryStreamExt;
 use http_body::{Frame, SizeHint};
 use tokio::time::timeout;
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
+use crate::canonical_json;
 use crate::connection::CLIENT_TIMEOUT;
 use crate::response::{ApiError, ApiResult};
 
+/// The largest body whose meaning is compared. Its copy is outside the memory budget.
+const JSON_BYTES_MAX: usize = 64 << 10;
+
+/// The hashes of a whole body.
+#[derive(Clone, Copy)]
+pub(super) struct BodyHashes {
+    pub(super) bytes: u64,
+    /// The hash of the canonical form, if the route takes JSON.
+    pub(super) meaning: Option<u64>,
+}
+
+struct Hasher {
+    bytes: Xxh3,
+    json: Option<Vec<u8>>,
+}
+
+impl Hasher {
+    fn new(is_json: bool) -> Self {
+        Self { bytes: Xxh3::new(), json: is_json.then(Vec::new) }
+    }
+
+    fn update(&mut self, chunk: &[u8]) {
+        self.bytes.update(chunk);
+        self.json = self.json.take().filter(|json| json.len() + chunk.len() <= JSON_BYTES_MAX);
+        if let Some(json) = &mut self.json {
+            json.extend_from_slice(chunk);
+        }
+    }
+
+    fn digest(&self) -> BodyHashes {
+        let json = self.json.as_deref().and_then(canonical_json::parse);
+        let meaning = json.map(|json| xxh3_64(json.to_string().as_bytes()));
+        BodyHashes { bytes: self.bytes.digest(), meaning }
+    }
+}
+
 /// The digest of a body, once its reader has reached the end.
 #[derive(Clone, Default)]
-pub(super) struct Digest(Arc<OnceLock<u64>>);
+pub(super) struct Digest(Arc<OnceLock<BodyHashes>>);
 
 impl Digest {
-    pub(super) fn get(&self) -> Option<u64> {
+    pub(super) fn get(&self) -> Option<BodyHashes> {
         self.0.get().copied()
     }
 }
 
 /// Returns a body with the same content, and its future digest.
-pub(super) fn observe(body: Body) -> (Body, Digest) {
+pub(super) fn observe(body: Body, is_json: bool) -> (Body, Digest) {
     let digest = Digest::default();
-    (Body::new(Observed { body, hasher: Xxh3::new(), digest: digest.clone() }), digest)
+    (Body::new(Observed { body, hasher: Hasher::new(is_json), digest: digest.clone() }), digest)
 }
 
 /// Reads a body only for its digest.
-pub(super) async fn read(body: Body) -> ApiResult<u64> {
-    let (mut chunks, mut hasher) = (body.into_data_stream(), Xxh3::new());
+pub(super) async fn read(body: Body, is_json: bool) -> ApiResult<BodyHashes> {
+    let (mut chunks, mut hasher) = (body.into_data_stream(), Hasher::new(is_json));
     loop {
         match timeout(CLIENT_TIMEOUT, chunks.try_next()).await {
             Ok(Ok(Some(chunk))) => hasher.update(&chunk),
@@ -47,7 +84,7 @@ pub(super) async fn read(body: Body) -> ApiResult<u64> {
 
 struct Observed {
     body: Body,
-    hasher: Xxh3,
+    hasher: Hasher,
     digest: Digest,
 }
 

@@ -26,7 +26,7 @@ use kvs_frontend::access::idempotency_text;
 use super::app::App;
 use super::auth::Caller;
 use super::keyed_request::KeyedRequest;
-use super::operation::{Describe, Operation};
+use super::operation::{Content, Describe, Operation};
 use super::request::{Store, parameter, path_name, path_names, query};
 use super::response::{ApiError, ApiResult};
 use super::route::{Needs, Route};
@@ -112,6 +112,7 @@ pub(super) struct WriteRoute {
     id: &'static str,
     is_admin: bool,
     is_repeatable: bool,
+    takes_json: bool,
 }
 
 impl WriteRoute {
@@ -121,6 +122,11 @@ impl WriteRoute {
             id: route.id,
             is_admin: route.needs == Needs::Admin,
             is_repeatable: route.is_repeatable,
+            takes_json: route
+                .operation
+                .body
+                .as_ref()
+                .is_some_and(|body| body.media_type == Content::JSON),
         })
     }
 
@@ -158,16 +164,17 @@ impl WriteRoute {
 
 /// Calls `run` with the body of a request once for its `claim`, and gives its retries the first response.
 pub(super) fn once<F: Future<Output = Response> + Send>(
-    claim: Claim,
+    route: WriteRoute,
+    mut claim: Claim,
     body: Body,
     run: impl FnOnce(Body) -> F + Send + 'static,
 ) -> impl Future<Output = ApiResult> {
     // The claim must end even if the client disconnects, which is when it retries.
     uncancelled(async move {
         if let Some(first) = claim.take().await? {
-            return replay(first, body).await;
+            return replay(route, &claim, first, body).await;
         }
-        let (body, digest) = digest::observe(body);
+        let (body, digest) = digest::observe(body, route.takes_json);
         let (head, body) = run(body).await.into_parts();
         let body = to_bytes(body, usize::MAX).await;
         let is_unknown = head.extensions.get::<Outcome>() == Some(&Outcome::Unknown);
@@ -176,7 +183,8 @@ pub(super) fn once<F: Future<Output = Response> + Send>(
             _ if is_unknown => End::Unknown,
             (Ok(body), status) if status.is_success() || DEPEND_ON_DATA.contains(&status) => {
                 let (status, body) = (status.as_u16(), Bytes(body.to_vec()));
-                End::Done(StoredResponse { status, body, request_digest: digest.get() })
+                let request_digest = digest.get().map(|hashes| claim.set_body(hashes));
+                End::Done(StoredResponse { status, body, request_digest })
             }
             _ => End::NotApplied,
         };
@@ -190,9 +198,9 @@ pub(super) fn once<F: Future<Output = Response> + Send>(
 const DEPEND_ON_DATA: [StatusCode; 2] = [StatusCode::NOT_FOUND, StatusCode::PRECONDITION_FAILED];
 
 /// Repeats the `first` response, if the retry has the same `body` as the first request.
-async fn replay(first: StoredResponse, body: Body) -> ApiResult {
+async fn replay(route: WriteRoute, claim: &Claim, first: StoredResponse, body: Body) -> ApiResult {
     if let Some(expected) = first.request_digest
-        && digest::read(body).await? != expected
+        && !claim.is_same_body(expected, digest::read(body, route.takes_json).await?).await?
     {
         return Err(reused());
     }

@@ -153,3 +153,19 @@ async fn a_retry_may_spell_its_record_differently() {
         expect(&at, ("put", "/v1/tables/t/records/1", &key(text), body), status, "").await;
     }
 }
+
+#[tokio::test]
+async fn a_retry_of_several_steps_may_spell_its_json_differently() {
+    let (_directory, at) = node().await;
+    for (url, body, status) in [
+        ("/v1/tables/t", r#"{"key":["id"],"indexes":[["a"]]}"#, 204),
+        ("/v1/tables/t", r#"{ "indexes": [["a"]], "key": ["id"] }"#, 204),
+        ("/v1/tables/t", r#"{"key":["id"],"indexes":[["b"]]}"#, 422),
+        ("/v1/tables/u", "{}", 204),
+        ("/v1/tables/u", "{ }", 204),
+        ("/v1/files/logs/a.json", "{}", 201),
+        ("/v1/files/logs/a.json", "{ }", 422),
+    ] {
+        expect(&at, ("put", url, &key("a"), body), status, "").await;
+    }
+}
