@@ -26,6 +26,7 @@ pub fn find<'a>(record: &'a str, path: &str) -> serde_json::Result<Matches<'a>> 
     Ok(matches)
 }
 
+/// Recurses once per level of `json`. A table refuses a record of more than 127 levels.
 fn gather<'a>(json: &'a str, path: &str, matches: &mut Matches<'a>) -> serde_json::Result<()> {
     if json.starts_with('[') {
         matches.is_in_list = true;

@@ -126,6 +126,16 @@ async fn check_fields(record: &str, cases: &[(&str, &str, u16)]) {
     }
 }
 
+/// Following a path recurses, so it relies on the depth limit of records.
+#[tokio::test]
+async fn a_path_is_followed_through_the_deepest_record() {
+    let record =
+        |depth: usize| format!(r#"{{"a":{}{{"b":1}}{}}}"#, "[".repeat(depth), "]".repeat(depth));
+    check_fields(&record(125), &[("a.b", r#""exists":true"#, 200)]).await;
+    let (at, url) = (shop().await, "/v1/tables/cars/records/1?db=1");
+    expect(&at, ("put", url, "", &record(126)), 400, "recursion limit").await;
+}
+
 #[tokio::test]
 async fn a_field_is_a_path_as_in_an_index() {
     let record =
