@@ -190,6 +190,14 @@ test("any text is an idempotency key, with the same bytes as in Python", async (
   same((await board.add("a", 1, { idempotencyKey: "%".repeat(255) })).score, [2]);
 });
 
+test("escapePercent sends a key as Python does, and keeps similar keys apart", async () => {
+  // Python sends "50%" as these bytes.
+  await (await declared("percent")).add("a", 1, { idempotencyKey: "50%25" });
+  const board = client({ escapePercent: true }).board("percent");
+  for (const [at, idempotencyKey] of ["50%", "50%25", "ë", "%C3%AB", "%".repeat(255)].entries())
+    same((await board.add("a", 1, { idempotencyKey })).score, [at + 1]);
+});
+
 test("any text is a member that can be submitted, read and erased", async () => {
   const board = await declared("members");
   await board.set("best", 9);
