@@ -10,7 +10,7 @@ import type { CallOptions, PageOptions, ReadOptions, Schemas, WriteOptions } fro
 import { retryConflicts, type UpdateOptions } from "./update.js";
 
 type Scalar = string | number | bigint | boolean;
-/** A key or an indexed value. It keeps its type, so `7` and `"7"` differ. A composite key is an array. */
+/** A key or an indexed value. `7` and `"7"` differ, except in a declared key column. A composite key is an array. */
 export type TableKey = Scalar | readonly Scalar[];
 
 export interface FindOptions extends PageOptions {

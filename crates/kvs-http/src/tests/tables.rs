@@ -55,3 +55,41 @@ async fn a_range_that_is_compared_as_strings_gets_a_warning() {
         assert_eq!((status, has_warning), (200, is_warned), "{query}: {body}");
     }
 }
+
+/// Returns the keys that a query finds in the table `t`.
+async fn keys(at: &Listening, query: &str) -> Value {
+    let (status, page) = ask_json(at, "get", &format!("/v1/tables/t/records?{query}"), "").await;
+    assert_eq!(status, 200, "{query}: {page}");
+    page["records"].as_array().unwrap().iter().map(|row| row["key"].clone()).collect()
+}
+
+#[tokio::test]
+async fn an_integer_key_can_be_written_as_a_string() {
+    let (_directory, at) = node().await;
+    let once = "Idempotency-Key: a\r\n";
+    for (method, path, headers, body, status, part) in [
+        ("put", "", "", r#"{"key":["id"],"unique":[["name"]]}"#, 204, ""),
+        ("put", "", "", r#"{"columns":{"name":"string"}}"#, 204, ""),
+        ("put", "/records/9", "", r#"{"name":"number"}"#, 201, ""),
+        ("put", "/records/%229%22", "", r#"{"name":"text"}"#, 201, ""),
+        ("put", "", "", r#"{"columns":{"id":"integer"}}"#, 204, ""),
+        ("get", "/records/9", "", "", 200, "number"),
+        ("get", "/records/%229%22", "", "", 200, "text"),
+        ("delete", "/records/%229%22", once, "", 204, ""),
+        ("delete", "/records/%229%22", once, "", 204, ""),
+        ("get", "/records/%229%22", "", "", 200, "number"),
+        ("put", "/records/%229%22", "", r#"{"name":"number"}"#, 200, ""),
+        ("get", "/records/%2209%22", "", "", 404, ""),
+        ("put", "/records/%227%22", "", "{}", 201, ""),
+        ("put", "/records/7", "", r#"{"name":"new"}"#, 200, ""),
+        ("get", "/records/%227%22", "", "", 200, "new"),
+        ("put", "/records/%228%22", "", "{}", 201, ""),
+        ("delete", "/records/8", "", "", 204, ""),
+    ] {
+        expect(&at, (method, &format!("/v1/tables/t{path}"), headers, body), status, part).await;
+    }
+    // A node of 0.1.2 finds a record only under the key that its creator wrote.
+    assert_eq!(keys(&at, "limit=9").await, json!([9, "7"]));
+    assert_eq!(keys(&at, "equal=7").await, json!(["7"]));
+    assert_eq!(keys(&at, "equal=%229%22").await, json!([9]));
+}

@@ -152,3 +152,36 @@ fn integers_of_any_size_are_printed_exactly() {
     assert!(store.kvs("table query t").done().text().contains(two));
     assert_eq!(store.kvs("table get t 2 --json").done().text(), line);
 }
+
+#[test]
+fn inferred_types_and_untyped_tables_keep_both_spellings_of_a_key() {
+    let (store, node) = Node::with_client();
+    store.write("one.csv", "id,n\n7,1\n");
+    store.kvs("table create inferred --key id").done();
+    store.kvs("table put inferred one.csv").done();
+    store.kvs("table create untyped --key id").done();
+    node.redis("TABLE.PUT untyped 7 {}");
+    store.kvs("table create untyped --key id --type id=integer").done();
+    for table in ["inferred", "untyped"] {
+        node.redis(&format!(r#"TABLE.PUT {table} '"7"' {{}}"#));
+        assert_eq!(keys(&store, table), json!([7, "7"]));
+    }
+}
+
+#[test]
+fn imports_match_integer_keys_that_are_stored_as_strings() {
+    let (store, node) = Node::with_client();
+    store.kvs("table create t --key id --type n=integer").done();
+    node.redis(r#"TABLE.PUT t 7 {} '"7"' {} '"8"' {}"#);
+    store.kvs("table create t --key id --type id=integer").done();
+    store.write("more.csv", "id,n\n8,1\n");
+    store.kvs("table put t more.csv").done();
+    assert_eq!(keys(&store, "t"), json!([7, "7", "8"]));
+
+    store.write("t.jsonl", store.kvs("export t --format jsonl").out);
+    store.kvs("table create copy --key id").done();
+    store.kvs("table put copy t.jsonl").done();
+    assert_eq!(keys(&store, "copy"), json!([7, "7", "8"]));
+    assert!(node.http("/v1/tables/copy").contains(r#""id":"integer""#));
+    store.kvs("table put copy t.jsonl").noted("import the file into a new table");
+}

@@ -217,7 +217,10 @@ impl Table {
         let index = self.index(&state, find)?;
         let prefix = index.map_or_else(|| state.records(), |number| state.terms(number));
         let limit = (find.limit as usize).clamp(1, kvs_core::limits::PAGE_ROWS_MAX);
-        let range = find.rows(&prefix)?;
+        let range = match self.aliased(&state, find).await? {
+            Some(TableKey(equal)) => Find { equal, ..find.clone() }.rows(&prefix)?,
+            None => find.rows(&prefix)?,
+        };
         let page = self.rows.scan(&find.scan(&prefix, range.clone()).limit(limit)).await?;
         let (mut records, mut bytes) = (Vec::with_capacity(page.len()), 0);
         let mut last = None;
@@ -243,6 +246,17 @@ impl Table {
             last = Some(Bytes(suffix.to_vec()));
         }
         Ok(FoundRecords { records, next: last.filter(|_| page.resume.is_some()) })
+    }
+
+    /// Returns the alias of the key that `find` asks for, if the query must read that instead.
+    async fn aliased(&self, state: &State, find: &Find) -> Result<Option<TableKey>> {
+        let alias = if find.index.is_empty() { state.alias(&find.equal.0) } else { None };
+        let Some(alias) = alias else { return Ok(None) };
+        let is_needed = match &find.after {
+            Some(after) => *after == alias.0,
+            None => self.rows.get(state.record(&find.equal.0)).await?.is_none(),
+        };
+        Ok(is_needed.then_some(alias))
     }
 
     /// Returns the number of the query's index; `None` for a query by key.

@@ -8,6 +8,7 @@
 //! Records are JSON, so the table's owner can extract the indexed fields by name, whichever client wrote the record. A
 //! record and its index rows are written in one batch, so the indexes always match the records.
 
+mod alias;
 mod build;
 mod check;
 mod columns;
@@ -211,11 +212,10 @@ impl Table {
         Ok(self.state().await?.info())
     }
 
-    /// Returns the record with this key. Costs two small reads.
+    /// Returns the record with this key. Costs two small reads, or three to try [both spellings](TableKey) of an integer.
     pub async fn get(&self, key: &TableKey) -> Result<Option<JsonRecord>, TableError> {
-        let row = self.state().await?.record(key.bytes());
-        let record = self.rows.get(row).await?;
-        Ok(record.map(|record| JsonRecord::from_bytes(&record)).transpose()?)
+        let found = self.state().await?.lookup(&self.rows, key).await?;
+        Ok(found.map(|(_, record)| JsonRecord::from_bytes(&record)).transpose()?)
     }
 
     /// Deletes all records and returns their number. Costs one small write, whatever the size. The indexes stay

@@ -20,7 +20,7 @@ pub const RECORDS_AT_ONCE_MAX: usize = 250;
 impl Table {
     /// Inserts or replaces records atomically, and returns the number of new keys.
     ///
-    /// Each record costs one small read and one scan per unique index. The batch has the record, and two rows for each
+    /// Each record costs one or two small reads and one scan per unique index. The batch has the record, and two rows for each
     /// index whose terms change.
     ///
     /// # Errors
@@ -31,9 +31,9 @@ impl Table {
         let mut pending = self.begin_write().await?;
         let mut added = 0;
         for (key, record) in records {
-            let old = pending.record(key.bytes()).await?;
+            let (stored, old) = pending.state.lookup(&pending.rows, &key).await?.unzip();
             added += u64::from(old.is_none());
-            pending.replace(&key, old, Some(record)).await?;
+            pending.replace(&stored.unwrap_or(key), old, Some(record)).await?;
         }
         pending.write(false).await?;
         Ok(added)
@@ -48,9 +48,9 @@ impl Table {
         let mut pending = self.begin_write().await?;
         let mut deleted = 0;
         for key in keys {
-            if let Some(old) = pending.record(key.bytes()).await? {
+            if let Some((stored, old)) = pending.state.lookup(&pending.rows, key).await? {
                 deleted += 1;
-                pending.replace(key, Some(old), None).await?;
+                pending.replace(&stored, Some(old), None).await?;
             }
         }
         pending.write(true).await?;

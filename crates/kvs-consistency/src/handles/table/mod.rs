@@ -194,7 +194,8 @@ where
     }
 
     /// Stores the types of these columns. Front ends convert the text of imports and queries to these types. This handle
-    /// doesn't: it stores records as they are.
+    /// doesn't: it stores records as they are. In a typed table, declaring the key column as numeric makes `7` and `"7"` name
+    /// one record for every client.
     ///
     /// It is safe to repeat, and ignores the command id.
     ///

@@ -4,12 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs::{CallOptions, Column, ColumnType, DbaError, Indexes, JsonRecord, Kvs, Table, TableRow};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::redact_index_error;
 use kvs_frontend::parse::date;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -95,8 +97,9 @@ impl DataType for Tables {
             declaration.key.clone_from(&job.options.key);
         }
         let may_read = job.options.rights.as_ref().is_none_or(|it| it.may_read(name.as_bytes()));
-        let notes = BTreeMap::new();
-        job.run(Records { kvs, name, table, declaration, has_new_key, may_read, notes }).await
+        let (notes, spellings) = (BTreeMap::new(), Arc::default());
+        job.run(Records { kvs, name, table, declaration, has_new_key, may_read, notes, spellings })
+            .await
     }
 }
 
@@ -187,8 +190,29 @@ struct Records {
     has_new_key: bool,
     /// Whether errors may name stored records.
     may_read: bool,
-    /// A note for each column with a reformatted value.
+    /// A note for each column with a reformatted value or with keys that may be merged.
     notes: BTreeMap<String, String>,
+    /// Shared with the clone that validates the file.
+    spellings: Arc<Mutex<Spellings>>,
+}
+
+/// How a file spells its integer keys.
+#[derive(Default)]
+struct Spellings {
+    has_numbers: bool,
+    has_strings: bool,
+}
+
+impl Spellings {
+    fn add(&mut self, key: &Value) {
+        self.has_numbers |= key.is_number();
+        self.has_strings |= key.as_str().is_some_and(|text| text.parse::<i128>().is_ok());
+    }
+
+    /// Returns whether the file may have both `7` and `"7"`.
+    fn is_mixed(&self) -> bool {
+        self.has_numbers && self.has_strings
+    }
 }
 
 #[async_trait]
@@ -221,6 +245,7 @@ impl Importer for Records {
             }
         }
         let key = key.map_or_else(|| key_of(&record, &self.declaration.key), Ok)?;
+        self.spellings.lock().add(&key);
         let text = serde_json::to_string(&record).map_err(|error| error.to_string())?;
         Ok((key, JsonRecord { version, text }))
     }
@@ -232,8 +257,27 @@ impl Importer for Records {
         });
         let declared = self.kvs.entities().table::<Value, JsonRecord>(&*self.name, &all).await;
         declared.map_err(|error| redact_index_error(error, self.may_read))?;
+        let mut columns = columns.clone();
+        let is_mixed = self.spellings.lock().is_mixed();
+        if is_mixed && let [name] = key.as_slice() {
+            let stored = self.table.columns().await?.unwrap_or_default();
+            match stored.types.get(name) {
+                Some(column) if !column.kind.is_numeric() => {}
+                Some(column) if column.is_declared => {
+                    let note = format!(
+                        "the file has both numbers and strings as keys, and {name} is numeric, so \"7\" can \
+                         replace 7; to keep both records, import the file into a new table"
+                    );
+                    self.notes.insert(name.clone(), note);
+                }
+                // A declared numeric type would merge `7` and `"7"`, so `finish` declares it.
+                _ => {
+                    columns.remove(name);
+                }
+            }
+        }
         if *typed {
-            self.table.declare_columns(columns).await?;
+            self.table.declare_columns(&columns).await?;
         }
         Ok(())
     }
@@ -243,7 +287,8 @@ impl Importer for Records {
     }
 
     async fn finish(&mut self) -> Result<Vec<String>> {
-        if !self.declaration.typed && !self.declaration.columns.is_empty() {
+        let is_deferred = !self.declaration.typed || self.spellings.lock().is_mixed();
+        if is_deferred && !self.declaration.columns.is_empty() {
             self.table.declare_columns(&self.declaration.columns).await?;
         }
         Ok(self.notes.values().cloned().collect())
