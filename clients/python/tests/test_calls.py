@@ -131,6 +131,14 @@ def test_tables(kvs: Kvs, name: str) -> None:
     assert typed.info()["key"] == ["id"]
 
 
+def test_a_skipped_list_is_logged_once(kvs: Kvs, name: str, caplog: pytest.LogCaptureFixture) -> None:
+    table = kvs.table(name)
+    table.create(indexes=[["teams.id"]])
+    for key in (1, 2):
+        assert table.put(key, {"teams": [{"id": 1}]})
+    assert caplog.text.count("teams.id is inside a list") == 1
+
+
 def test_search(kvs: Kvs, name: str) -> None:
     index = kvs.index(name)
     index.create(text=["title"])

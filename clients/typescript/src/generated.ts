@@ -23,6 +23,13 @@ export interface components {
             /** @description Whether the item is new. */
             added: boolean;
         };
+        /** @description The result of writing a record. */
+        AddedRecord: {
+            /** @description Whether the key is new. */
+            added: boolean;
+            /** @description Present if an index of an untyped table leaves the record out because of a list. */
+            warning?: string;
+        };
         /** @description The rules to change. Changes to a league start with its next period. */
         Alter: {
             cohort?: number | null;
@@ -959,7 +966,7 @@ export interface components {
             put_table_record: {
                 json: components["schemas"]["JsonObject"];
                 query: Record<string, never>;
-                response: components["schemas"]["AddedOne"];
+                response: components["schemas"]["AddedRecord"];
             };
             rank_among: {
                 json: null;
@@ -1298,7 +1305,7 @@ export interface components {
             /** @description The `after` of the next page. */
             next: string | null;
             records: components["schemas"]["TableRecord"][];
-            /** @description Present if `from` or `to` looks like a number or a date, but is compared as a string. */
+            /** @description Present if `from` or `to` looks like a number or a date, but is compared as a string, or if the index skips lists. */
             warning?: string;
         };
         /** @description A record and its key. */

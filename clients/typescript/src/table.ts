@@ -30,6 +30,9 @@ export interface RecordOptions<T> extends WriteOptions {
   condition?: Condition<T> | undefined;
 }
 
+/** The warnings that were logged: at most one per indexed field. */
+const logged = new Set<string>();
+
 /** JSON records with secondary indexes. `T` is not checked at run time. */
 export class Table<T extends object = Record<string, unknown>> {
   readonly name: string;
@@ -64,7 +67,12 @@ export class Table<T extends object = Record<string, unknown>> {
         await transact(this.#transport, [table.check(key, options.condition), table.put(key, args.json)], options)
       )[1];
     }
-    return (await this.#transport.call("put_table_record", args, options)).added;
+    const { added, warning } = await this.#transport.call("put_table_record", args, options);
+    if (warning && !logged.has(warning)) {
+      logged.add(warning);
+      console.warn(`kvs: table ${this.name}: ${warning}`);
+    }
+    return added;
   }
 
   /** Returns a record, if it exists. */

@@ -2,12 +2,25 @@
 
 use kvs::{Columns, DbaError, JsonRecord, Table, TableError};
 use kvs_frontend::parse::json::value;
-use kvs_transfer::columns::query;
+use kvs_transfer::columns::{list_warning, query};
+use serde::Serialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
+use utoipa::ToSchema;
 
 use super::canonical_json;
 use super::response::{ApiError, ApiResult};
+
+/// The result of writing a record.
+#[derive(Serialize, ToSchema)]
+pub(super) struct AddedRecord {
+    /// Whether the key is new.
+    pub(super) added: bool,
+    /// Present if an index of an untyped table leaves the record out because of a list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    warning: Option<String>,
+}
 
 pub(super) async fn columns(table: &Table<Value, JsonRecord>) -> Result<Columns, ApiError> {
     Ok(table.columns().await?.unwrap_or_default())
@@ -22,16 +35,19 @@ pub(super) async fn read(
     record.map(|record| RawValue::from_string(record.text).map_err(damaged)).transpose()
 }
 
-/// Writes a record with the table's newest schema version, and returns whether its key is new.
+/// Writes a record with the table's newest schema version.
 pub(super) async fn write(
     table: &Table<Value, JsonRecord>,
     key: &str,
     json: String,
-) -> ApiResult<bool> {
-    let version = table.info().await?.newest_version();
+) -> ApiResult<AddedRecord> {
+    let info = table.info().await?;
     let columns = columns(table).await?;
     let text = query::record(&columns, json).map_err(ApiError::bad_request)?;
-    Ok(put(table, &query::key(&columns, key, value), &JsonRecord { version, text }).await?)
+    let warning = list_warning::for_record(&info, &columns, &text);
+    let record = JsonRecord { version: info.newest_version(), text };
+    let added = put(table, &query::key(&columns, key, value), &record).await?;
+    Ok(AddedRecord { added, warning })
 }
 
 /// Writes a record. An idempotency key covers the record's bytes, so a retry in another spelling is repeated with the stored one.

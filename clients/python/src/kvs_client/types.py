@@ -37,6 +37,21 @@ class AddedOne(TypedDict):
     """
 
 
+class AddedRecord(TypedDict):
+    """
+    The result of writing a record.
+    """
+
+    added: bool
+    """
+    Whether the key is new.
+    """
+    warning: NotRequired[str]
+    """
+    Present if an index of an untyped table leaves the record out because of a list.
+    """
+
+
 class Altered(TypedDict):
     """
     Whether the rules have changed.
@@ -1012,7 +1027,7 @@ class TablePage(TypedDict):
     records: list[TableRecord]
     warning: NotRequired[str]
     """
-    Present if `from` or `to` looks like a number or a date, but is compared as a string.
+    Present if `from` or `to` looks like a number or a date, but is compared as a string, or if the index skips lists.
     """
 
 

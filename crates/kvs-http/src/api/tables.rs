@@ -11,15 +11,14 @@ use kvs::{Indexes, JsonRecord, Kvs, Table};
 use kvs_frontend::access;
 use kvs_frontend::message::redact_index_error;
 use kvs_frontend::parse::json::{one_line, value};
-use kvs_transfer::columns;
 use kvs_transfer::columns::query::Words;
+use kvs_transfer::columns::{self, list_warning};
 use kvs_transfer::table::describe;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
-use super::replies::AddedOne;
 use super::schemas::{Shaped, TableInfo};
 use crate::app::App;
 use crate::auth::Caller;
@@ -28,7 +27,7 @@ use crate::operation::{Describe, Operation};
 use crate::request::{FullBody, JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::response::{ApiError, ApiResult, Json, JsonObject, NoContent, Upserted};
 use crate::route::{Parameter, Route};
-use crate::table_records::{columns, damaged, read, remove, write};
+use crate::table_records::{AddedRecord, columns, damaged, read, remove, write};
 
 /// A page of a table.
 #[derive(Serialize, ToSchema)]
@@ -39,7 +38,7 @@ struct TablePage {
     #[schema(value_type = Option<String>)]
     next: Option<Cursor>,
     records: Vec<TableRecord>,
-    /// Present if `from` or `to` looks like a number or a date, but is compared as a string.
+    /// Present if `from` or `to` looks like a number or a date, but is compared as a string, or if the index skips lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     warning: Option<String>,
@@ -143,7 +142,10 @@ async fn find(
     let columns = columns(&table).await?;
     let query = words.apply(query, &columns, &by, value).map_err(ApiError::bad_request)?;
     let (rows, next) = query.page().await?;
-    let warning = words.range_warning(&table, &columns, &by).await;
+    let warning = match words.range_warning(&table, &columns, &by).await {
+        None if rows.is_empty() => list_warning::for_query(&table, &columns, &by).await,
+        warning => warning,
+    };
     let records = rows.into_iter().map(|row| {
         let record = one_line(&row.record.text).map_err(damaged)?;
         Ok(TableRecord { key: row.key, record })
@@ -167,9 +169,9 @@ async fn put(
     WriteOptions(options): WriteOptions,
     Path((name, key)): Path<(String, String)>,
     RecordBody(body): RecordBody,
-) -> ApiResult<Upserted<AddedOne>> {
-    let added = write(&table(&kvs, &name).with(options), &key, body.text("a record")?).await?;
-    Ok(Upserted { is_created: added, body: AddedOne { added } })
+) -> ApiResult<Upserted<AddedRecord>> {
+    let body = write(&table(&kvs, &name).with(options), &key, body.text("a record")?).await?;
+    Ok(Upserted { is_created: body.added, body })
 }
 
 /// Deletes a record.

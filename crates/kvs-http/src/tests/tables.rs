@@ -93,3 +93,29 @@ async fn an_integer_key_can_be_written_as_a_string() {
     assert_eq!(keys(&at, "equal=7").await, json!(["7"]));
     assert_eq!(keys(&at, "equal=%229%22").await, json!([9]));
 }
+
+#[tokio::test]
+async fn a_list_that_an_index_skips_gets_a_warning() {
+    let (_directory, at) = node().await;
+    for (name, columns, teams, is_warned) in [
+        ("list", json!({}), json!([{ "id": 1 }]), true),
+        ("long", json!({}), (0..300).map(|id| json!({ "id": id })).collect(), true),
+        ("object", json!({}), json!({ "id": 1, "tags": [1] }), false),
+        ("typed", json!({ "id": "integer" }), json!([{ "id": 1 }]), false),
+    ] {
+        let url = format!("/v1/tables/{name}");
+        let declaration = json!({ "indexes": [["teams.id"]], "columns": columns }).to_string();
+        expect(&at, ("put", &url, "", &declaration), 204, "").await;
+        for (method, path, body, expected) in [
+            ("put", "records/1", json!({ "teams": teams }).to_string(), 201),
+            ("get", "records?by=teams.id&equal=2", String::new(), 200),
+        ] {
+            let (status, reply) = ask_json(&at, method, &format!("{url}/{path}"), &body).await;
+            assert_eq!(
+                (status, reply["warning"].is_string()),
+                (expected, is_warned),
+                "{name}: {reply}"
+            );
+        }
+    }
+}

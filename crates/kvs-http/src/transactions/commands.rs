@@ -56,7 +56,8 @@ pub(super) async fn run(
                 record.get(),
                 value.0.get().to_owned(),
             )
-            .await?,
+            .await?
+            .added,
         ),
         Step::PutEntry(PutEntryStep { entry, value, .. }) => {
             let write = |feed: Feed<Raw>, value: Raw| async move {

@@ -185,3 +185,14 @@ fn imports_match_integer_keys_that_are_stored_as_strings() {
     assert!(node.http("/v1/tables/copy").contains(r#""id":"integer""#));
     store.kvs("table put copy t.jsonl").noted("import the file into a new table");
 }
+
+#[test]
+fn an_untyped_table_reports_the_lists_that_it_skips() {
+    let (store, node) = Node::with_client();
+    store.kvs("table create t --key id").done();
+    node.redis(r#"TABLE.PUT t 1 '{"teams":[{"id":1}]}'"#);
+    store.write("more.json", r#"[{"id":2,"teams":[{"id":1}]}]"#);
+    for command in ["index t teams.id", "put t more.json", "query t teams.id=1"] {
+        store.kvs(&format!("table {command}")).noted("teams.id is inside a list");
+    }
+}

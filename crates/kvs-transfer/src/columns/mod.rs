@@ -5,10 +5,12 @@
 //! - `skip_rule` keeps the rows that an import skips out of that decision.
 //! - [`untyped`] reads CSV for tables that have records but no types.
 //! - [`query`] converts the values in queries, and `range_warning` detects ranges that are compared as strings.
+//! - [`list_warning`] detects the lists that an untyped table doesn't index.
 
 mod duration;
 mod duration_evidence;
 mod evidence;
+pub mod list_warning;
 pub mod number;
 mod plan;
 pub mod query;

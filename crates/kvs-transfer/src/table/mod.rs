@@ -57,7 +57,7 @@ impl Load {
         let mut notes = Vec::new();
         let is_typed = columns.is_typed || info.is_empty();
         let mut indexes: Vec<_> =
-            info.indexes.iter().map(|index| Indexed::of_table(&index.fields)).collect();
+            info.indexes.iter().map(|index| Indexed::of_table(&index.fields, is_typed)).collect();
         indexes.extend(search_indexes(kvs, name).await);
         let known = Known {
             types: columns.types,

@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, Unpack, cast, overload
 
 from .. import tx, types
+from .._log import warn_once
 from .._records import Key, R, Row, Value
 from .._retry import backoff
 from .._runtime import AsyncWorker
@@ -72,8 +73,10 @@ class AsyncTable(AsyncHandle, Generic[R]):
             _, is_new = await run_steps(self._transport, steps, idempotency_key)
             return bool(is_new)
         reply = await self._transport.write(
-            types.AddedOne, "PUT", self._record(key), idempotency_key, json=record
+            types.AddedRecord, "PUT", self._record(key), idempotency_key, json=record
         )
+        if "warning" in reply:
+            warn_once(self.name, reply["warning"])
         return reply["added"]
 
     async def get(self, key: Key) -> R | None:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Generic, Unpack, cast, overload
 
 from .. import tx, types
+from .._log import warn_once
 from .._records import Key, R, Row, Value
 from .._retry import backoff
 from .._runtime import Worker
@@ -72,7 +73,11 @@ class Table(Handle, Generic[R]):
             steps = table.check(key, **condition), table.put(key, record)
             _, is_new = run_steps(self._transport, steps, idempotency_key)
             return bool(is_new)
-        reply = self._transport.write(types.AddedOne, "PUT", self._record(key), idempotency_key, json=record)
+        reply = self._transport.write(
+            types.AddedRecord, "PUT", self._record(key), idempotency_key, json=record
+        )
+        if "warning" in reply:
+            warn_once(self.name, reply["warning"])
         return reply["added"]
 
     def get(self, key: Key) -> R | None:

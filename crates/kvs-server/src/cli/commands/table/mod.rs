@@ -17,7 +17,7 @@ use kvs_terminal::Alignment::{Left, Right};
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::columns::query::{Plain, Words, key_part};
-use kvs_transfer::columns::{ReadOptions, RowOptions};
+use kvs_transfer::columns::{ReadOptions, RowOptions, list_warning};
 use kvs_transfer::counts::Counts;
 use kvs_transfer::coverage::{Coverage, Indexed};
 use kvs_transfer::export::{self, ImportOptions};
@@ -95,6 +95,9 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
             if let Some(warning) = words.range_warning(&table, &columns, fields).await {
                 message::note(&warning, out.is_json());
             }
+            if let Some(warning) = list_warning::for_query(&table, &columns, fields).await {
+                message::note(&warning, out.is_json());
+            }
             // A column without a type may hold `7` as a string.
             let untyped = conditions.iter().find(|condition| {
                 condition.has_literal() && !columns.types.contains_key(&condition.field)
@@ -126,7 +129,8 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
                 false => Indexes::new().on(fields.clone()),
             };
             let table = declare(&kvs, &name, &indexes, out).await?;
-            report_gaps(&table, Indexed::of_table(&fields), out).await?;
+            let is_typed = table.columns().await?.unwrap_or_default().is_typed;
+            report_gaps(&table, Indexed::of_table(&fields, is_typed), out).await?;
             out.quiet(&json!({ "index": fields }))
         }
         TableCommand::Status { name } => {
