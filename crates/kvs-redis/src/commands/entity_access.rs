@@ -9,7 +9,7 @@ use kvs::{CallOptions, Consistency, Database, Files, Lifetime};
 use kvs_frontend::access::users::{Denied, Right, User};
 use kvs_frontend::access::{self, check_key, idempotency_text, index_in, may_read};
 
-use super::chunks;
+use super::{chunks, entity_rules};
 use crate::call::Call;
 use crate::wire::{CommandResult, ErrorReply};
 
@@ -41,6 +41,7 @@ pub(super) async fn authorize(
     name: &[u8],
     mut command: Command,
 ) -> Result<Command, ErrorReply> {
+    entity_rules::check(call, name, &command)?;
     check(call, name, &command).await?;
     match &mut command {
         _ if access::sees_everything(&call.user) => {}

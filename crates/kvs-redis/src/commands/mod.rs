@@ -9,6 +9,7 @@ mod chunks;
 mod connection;
 mod entity;
 pub(super) mod entity_access;
+mod entity_rules;
 mod feed;
 mod feed_entries;
 mod file;

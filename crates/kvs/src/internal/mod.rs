@@ -9,6 +9,13 @@ mod service;
 mod shared_register;
 pub mod suspended_ttl;
 
+pub use kvs_collections::hash::HashCommand;
+pub use kvs_collections::list::ListCommand;
+pub use kvs_collections::register::RegisterCommand;
+pub use kvs_collections::set::SetCommand;
+pub use kvs_collections::stream::{GroupCommand, StreamCommand};
+pub use kvs_collections::string::StringCommand;
+pub use kvs_collections::zset::ZSetCommand;
 pub use kvs_consistency::internal::{
     Build, Fence, ReplyCache, Sorted, Sorter, into_waves, without_database_prefixes,
 };
@@ -17,9 +24,12 @@ pub use kvs_core::RowRef;
 pub use kvs_core::internal::simulated::Safeguard;
 pub use kvs_core::internal::staging::{FENCED, FenceWait};
 pub use kvs_core::internal::{IMPORT_PREFIX, RunRef, RunState, run_of_partition};
+pub use kvs_feed::FeedCommand;
 pub use kvs_feed::timeline::{TimelineCommand, redact_marker};
-pub use kvs_sort::board::Query;
+pub use kvs_sort::board::{BoardCommand, Query};
 pub use kvs_sort::internal::{LeagueChange, LeagueHistory, Placement, Restored};
+pub use kvs_sort::table::TableCommand;
+pub use kvs_sort::{LeaderboardCommand, SortedCommand};
 
 pub use reserved::{BACKUP_STATE, CHUNKS_PREFIX, SCRIPTS_PARTITION, USERS, is_script};
 #[cfg(feature = "cluster")]

@@ -138,6 +138,83 @@ async fn a_reader_sends_queries_but_no_writes() {
 }
 
 #[tokio::test]
+async fn command_rules_bind_a_typed_client() {
+    let fixture = Fixture::start().await;
+    // The second user is an admin.
+    for rights in [APP, "~* +@all", "~app:* +entity.exec +entity.read +entity.write"] {
+        let kvs = fixture.connect("app", &format!("{rights} -del -@hash +hlen -feed.clear")).await;
+        let count = kvs.increment("app:count", 1).await.unwrap();
+        assert_refused(kvs.register::<i64>("app:count").delete().await);
+        assert_refused(kvs.entities().remove("app:count", &CallOptions::default()).await);
+        assert_eq!(kvs.register::<i64>("app:count").get().await.unwrap(), Some(count));
+
+        assert_refused(kvs.hash::<u8>("app:hash").put("field", &1).await);
+        assert_refused(kvs.hash::<u8>("app:hash").get("field").await);
+        assert_eq!(kvs.hash::<u8>("app:hash").len().await.unwrap(), 0);
+
+        kvs.feed::<u8>("app:feed").add(&1).await.unwrap();
+        assert_refused(kvs.feed::<u8>("app:feed").clear().await);
+    }
+
+    let kvs = fixture.connect("app", &format!("{APP} -del")).await;
+    let in_transaction = async {
+        let step = kvs.transaction(["app:count"]).await?;
+        step.register::<i64>("app:count").delete().await?;
+        Ok::<_, kvs::Error>(step.commit().await?)
+    };
+    assert_refused(in_transaction.await);
+}
+
+#[tokio::test]
+async fn command_rules_allow_implicit_steps() {
+    let fixture = Fixture::start().await;
+    let kvs = fixture.connect("app", "~* +@all -del -@string -feed.add").await;
+    kvs.board::<String, i64>("cup", &Rules::default().periods([Cycle::Season])).await.unwrap();
+    assert_refused(kvs.feed::<u8>("feed").add(&1).await);
+
+    let lease = kvs.register::<u8>([kvs::internal::IMPORT_PREFIX, b"state"].concat());
+    assert!(lease.compare_and_set(None, Some(&1)).await.unwrap());
+    assert!(lease.compare_and_set(Some(&1), None).await.unwrap());
+}
+
+#[tokio::test]
+async fn a_denied_del_does_not_hide_why_an_import_failed() {
+    use kvs_transfer::export::{ImportOptions, Progress, Source, import};
+
+    let fixture = Fixture::start().await;
+    let kvs = fixture.connect("app", "~* +@all -del").await;
+    let file = Source::spool("players.csv", "name\nann\n".as_bytes()).unwrap();
+    let (kind, key) = (Some("table".to_owned()), vec!["absent".to_owned()]);
+    let options = ImportOptions { kind, key, ..ImportOptions::default() };
+    let result = import(&kvs, "players", file, options, Progress::default()).await;
+    let error = format!("{:?}", result.map(drop).unwrap_err());
+    assert!(error.contains("absent"), "{error}");
+}
+
+#[cfg(feature = "search")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_needs_a_denied_del_changes_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let (source, path) = (Kvs::memory(), directory.path().join("zip"));
+    source.increment("count", 1).await.unwrap();
+    source.increment("search/players", 7).await.unwrap();
+    source.save(&path, |_| {}).await.unwrap();
+    let fixture = Fixture::start().await;
+    fixture.admin().await.prepare("SEARCH.CREATE players TEXT name").await;
+    let store = &fixture.server.kvs;
+
+    let limited = fixture.connect("limited", "~* +@all -del").await;
+    assert_refused(limited.load(&path, |_| {}).await);
+    assert_eq!(store.indexes().await.unwrap(), ["players"]);
+    assert_eq!(store.register::<i64>("count").get().await.unwrap(), None);
+
+    fixture.connect("full", "~* +@all").await.load(&path, |_| {}).await.unwrap();
+    assert_eq!(store.register::<i64>("search/players").get().await.unwrap(), Some(7));
+    // No index is in the way now, so the restore needs no `DEL`.
+    limited.load(&path, |_| {}).await.unwrap();
+}
+
+#[tokio::test]
 async fn no_user_gets_the_stored_replies_of_another() {
     let fixture = Fixture::start().await;
     let key = IdempotencyKey::new("order-7").unwrap();

@@ -114,17 +114,18 @@ async fn load(job: &mut Job) -> Result<Counts> {
         kvs.table::<Value, JsonRecord>(name.as_str(), &indexes).await?;
     }
     let (source, read) = (input.source.clone(), options.read.clone());
-    let mut load = match Load::check(kvs, name, source, key, read, options.rows, progress.clone())
-        .await
-    {
-        Err(failure) if is_new => {
-            if kvs.entities().existing_table::<Value, JsonRecord>(name.as_str()).is_empty().await? {
-                kvs.entities().remove(name.as_str(), &CallOptions::default()).await?;
+    let mut load =
+        match Load::check(kvs, name, source, key, read, options.rows, progress.clone()).await {
+            Err(failure) if is_new => {
+                // The first failure is the one to report, also to a user who may not delete the table.
+                let table = kvs.entities().existing_table::<Value, JsonRecord>(name.as_str());
+                if table.is_empty().await.unwrap_or(false) {
+                    let _ = kvs.entities().remove(name.as_str(), &CallOptions::default()).await;
+                }
+                return Err(failure);
             }
-            return Err(failure);
-        }
-        load => load?,
-    };
+            load => load?,
+        };
     input.notes.append(&mut load.notes);
     load.write().await
 }
