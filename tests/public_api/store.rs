@@ -68,6 +68,7 @@ mod archive {
     fields! { Progress { rows, total } }
     fields! { RestoreReport { rows, users, unreadable, records_ms, .. } }
     variants! { RestoredUsers { Kept, Loaded, Replaced, .. } }
+    methods! { RestoredUsers { warning } }
 }
 
 mod client {

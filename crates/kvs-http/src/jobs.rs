@@ -66,6 +66,10 @@ pub(super) struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     users: Option<RestoredUsers>,
+    /// Present if a load may have brought revoked passwords back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    warning: Option<&'static str>,
 }
 
 /// The running job and the job history of this process. Clones share the same state.
@@ -122,6 +126,7 @@ impl Jobs {
             ended_ms: None,
             error: None,
             users: None,
+            warning: None,
         };
         list.jobs.push_front(job.clone());
         list.jobs.truncate(JOBS_MAX);
@@ -218,6 +223,7 @@ impl ProgressReporter {
     pub(super) fn users(&self, users: Option<RestoredUsers>) {
         if let Some(job) = self.jobs.list.lock().jobs.iter_mut().find(|job| job.id == self.id) {
             job.users = users;
+            job.warning = users.and_then(RestoredUsers::warning);
         }
     }
 }

@@ -73,7 +73,8 @@ export function show(view) {
     update(jobs, make("div", {}, all.length ? table(["#ID", "Job", "State", "Progress", "#Started", ""], all.map((job) => [
       String(job.id), job.archive ? `${job.job} ${job.archive}` : job.job,
       make("span", { class: `badge ${STATES[job.state]}` }, job.state),
-      make("div", {}, progress(job), job.error ? make("p", { class: "bad" }, job.error) : null), time(job.started_ms),
+      make("div", {}, progress(job), job.error || job.warning ? make("p", { class: "bad" }, job.error || job.warning) : null),
+      time(job.started_ms),
       job.state === "running"
         ? button("Stop", async () => { await remove(path("jobs", job.id)); await refresh(); }, { "aria-label": `Stop job ${job.id}` }) : "",
     ])) : make("p", { class: "quiet" }, "No jobs have run since the node started.")));

@@ -249,5 +249,6 @@ async fn a_load_job_keeps_the_users_unless_it_is_asked_to_replace_them() {
         eventually(async || newest().await["state"] != "running").await;
         let ended = newest().await;
         assert_eq!((ended["state"].as_str(), ended["users"].as_str()), (Some("done"), users));
+        assert_eq!(ended["warning"].is_string(), users == Some("replaced"));
     }
 }

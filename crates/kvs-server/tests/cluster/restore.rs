@@ -133,4 +133,9 @@ fn a_restore_says_whether_it_kept_the_users() {
     send("ACL DELUSER former");
     assert!(load(&[]).contains("users: loaded"));
     assert!(logs_in("former leaked"));
+
+    assert!(!load(&[]).contains("warning"));
+    assert!(load(&["--replace", "--delete-current-data", "--json"]).contains(r#""warning":"#));
+    send("ACL DELUSER former");
+    assert!(load(&[]).contains("revoke them again"));
 }

@@ -25,6 +25,22 @@ pub enum RestoredUsers {
     Replaced,
 }
 
+impl RestoredUsers {
+    /// Returns a warning for the operator if the restore may have brought revoked passwords back.
+    ///
+    /// ```
+    /// use kvs::archive::RestoredUsers;
+    ///
+    /// assert!(RestoredUsers::Replaced.warning().is_some());
+    /// assert_eq!(RestoredUsers::Kept.warning(), None);
+    /// ```
+    pub fn warning(self) -> Option<&'static str> {
+        (self != Self::Kept).then_some(
+            "the backup's users and passwords are in effect. If you have revoked any since the backup, revoke them again",
+        )
+    }
+}
+
 /// When a restore loads the archive's users.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum LoadUsers {

@@ -33,6 +33,8 @@ struct Loaded {
     report: RestoreReport,
     #[serde(skip_serializing_if = "Option::is_none")]
     time_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<&'static str>,
 }
 
 pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -> Result {
@@ -87,7 +89,9 @@ pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -
     let time = time_ms.map(|ms| format!(", as of {}", precise(ms))).unwrap_or_default();
     let records = report.records_ms.map(|ms| format!("\n{}", records_note(ms))).unwrap_or_default();
     let text = format!("loaded {} rows{time}{records}{users}{unreadable}", HumanCount(report.rows));
-    out.line(text, &Loaded { report, time_ms })
+    let warning = report.users.and_then(RestoredUsers::warning);
+    let last_line = warning.map(|warning| format!("\nwarning: {warning}")).unwrap_or_default();
+    out.line(format!("{text}{last_line}"), &Loaded { report, time_ms, warning })
 }
 
 /// Fetches the archive, and opens the store.
