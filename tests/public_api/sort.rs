@@ -138,7 +138,7 @@ mod board {
     fields! { Submission<String, i64> { member, score, data } }
     methods! { Submission<String, i64> { data(_, &str), new } }
     fields! { Submitted<i64> {
-        is_changed, score, rank_before, rank, period, other_periods, displaced, ..
+        is_changed, score, rank_before, rank, period, other_periods, displaced, keep_displaced, ..
     } }
     methods! { Submitted { decode::<i64> } }
     variants! { Ties { First, Last, Name } }

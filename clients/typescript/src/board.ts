@@ -109,7 +109,10 @@ export class Board<M = string> {
     return this.submit("add", member, score, options);
   }
 
-  /** Keeps the better of the stored score and this one. Each period's result has the replaced data as `displaced`. */
+  /**
+   * Keeps the better of the stored score and this one. Each period's result has the replaced data as `displaced`,
+   * and `keep_displaced` if a closed period may still have that data.
+   */
   best(member: string, score: Score, options?: SubmitOptions): Promise<Schemas["SubmitResult"]> {
     return this.submit("best", member, score, options);
   }

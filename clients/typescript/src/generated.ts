@@ -1244,6 +1244,8 @@ export interface components {
             changed: boolean;
             /** @description The data of the previous best score. Present only if `best` has replaced it with other data. */
             displaced?: components["schemas"]["TextOrBytes"];
+            /** @description Present and true if a closed period may still have the `displaced` data. */
+            keep_displaced?: boolean;
             /** @description The results in the other open periods. Those results don't have this field. */
             other_periods?: components["schemas"]["SubmitResult"][];
             period: components["schemas"]["BoardPeriod"];

@@ -996,6 +996,10 @@ class SubmitResult(TypedDict):
     """
     The data of the previous best score. Present only if `best` has replaced it with other data.
     """
+    keep_displaced: NotRequired[bool]
+    """
+    Present and true if a closed period may still have the `displaced` data.
+    """
     other_periods: NotRequired[list["SubmitResult"]]
     """
     The results in the other open periods. Those results don't have this field.

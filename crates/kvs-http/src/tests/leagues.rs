@@ -75,4 +75,11 @@ async fn best_returns_displaced_data() {
     let steps =
         r#"{"steps":[{"submit":{"key":"xp","member":"dan","mode":"best","score":4,"data":"d"}}]}"#;
     check(&at, "", &[("post transactions", steps, 200, r#""displaced":[255,3]"#)]).await;
+
+    let better = best(5).to_string();
+    let cases = [
+        ("post boards/xp/seasons/2/close", "", 200, ""),
+        ("post boards/xp/members/dan", &*better, 200, r#""displaced":"d","keep_displaced":true"#),
+    ];
+    check(&at, "", &cases).await;
 }

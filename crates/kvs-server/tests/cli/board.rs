@@ -224,6 +224,20 @@ season:1, tier 2, cohort 1
 }
 
 #[test]
+fn best_warns_of_a_replay_that_a_closed_period_may_use() {
+    Store::new().play(
+        r#"
+> board declare laps --columns points --periods season,all
+> board best laps ann 8 --data a
+1  ann  8  new
+> board close laps 1
+> board best laps ann 9 --data b
+1  ann  9  new, displaced "a" in all (a closed period may still use it)
+"#,
+    );
+}
+
+#[test]
 fn a_league_is_read_corrected_and_erased() {
     Store::new().play(
         r#"

@@ -74,10 +74,14 @@ pub struct Submitted<S = Vec<Number>> {
     pub period: PeriodInfo,
     /// The results in the board's other open periods, in their declared order.
     pub other_periods: Vec<Submitted<S>>,
-    /// The data of the member's previous best score in this period, if `best` has replaced it with other data. Another period may
-    /// still have the same data. It needs feature level 4, and a batch returns only the first MiB of such data.
+    /// The data of the member's previous best score in this period, if `best` has replaced it with other data. It needs feature
+    /// level 4, and a batch returns only the first MiB of such data.
     #[serde(skip)]
     pub displaced: Option<Vec<u8>>,
+    /// Whether a closed period may still have the `displaced` data, so that you must keep what it points to. This assumes that
+    /// each score is submitted with `best` and with data of its own, such as a replay id.
+    #[serde(skip)]
+    pub keep_displaced: bool,
 }
 
 /// The results of a submit, followed by their displaced data, which the released encoding of [`Submitted`] lacks.
@@ -100,8 +104,27 @@ impl WithDisplaced {
     pub fn into_results(self) -> Vec<Submitted> {
         let Self(mut results, data) = self;
         displaced(&mut results).zip(data).for_each(|(slot, data)| *slot = data.map(|it| it.0));
+        results.iter_mut().for_each(flag_older_data);
         results
     }
+}
+
+/// Sets [`Submitted::keep_displaced`] in each period of one member's result.
+///
+/// A score enters only the periods that are open at the time. If the newest period had the data, none of those has closed since,
+/// and the better score has replaced it in all of them. Any other data may be older than the last closing.
+fn flag_older_data(result: &mut Submitted) {
+    let periods = || std::iter::once(&*result).chain(&result.other_periods);
+    let newest_ms = periods().map(|it| it.period.starts_ms).max();
+    // A season can close in the millisecond in which another period starts, so all of the newest periods must agree.
+    let newest = periods().filter(|it| Some(it.period.starts_ms) == newest_ms);
+    let recent = Vec::from_iter(newest.map(|it| it.displaced.clone()));
+    let flag = |it: &mut Submitted| {
+        it.keep_displaced =
+            it.displaced.is_some() && recent.iter().any(|data| *data != it.displaced);
+    };
+    flag(result);
+    result.other_periods.iter_mut().for_each(flag);
 }
 
 fn displaced(results: &mut [Submitted]) -> impl Iterator<Item = &mut Option<Vec<u8>>> {
@@ -158,10 +181,28 @@ pub struct Updated {
 impl Submitted {
     /// Converts the scores to the application's type.
     pub fn decode<S: Score>(self) -> Result<Submitted<S>> {
-        let Self { is_changed, score, rank_before, rank, period, other_periods, displaced } = self;
+        let Self {
+            is_changed,
+            score,
+            rank_before,
+            rank,
+            period,
+            other_periods,
+            displaced,
+            keep_displaced,
+        } = self;
         let score = score.as_deref().map(typed).transpose()?;
         let other_periods = other_periods.into_iter().map(Self::decode).collect::<Result<_>>()?;
-        Ok(Submitted { is_changed, score, rank_before, rank, period, other_periods, displaced })
+        Ok(Submitted {
+            is_changed,
+            score,
+            rank_before,
+            rank,
+            period,
+            other_periods,
+            displaced,
+            keep_displaced,
+        })
     }
 }
 

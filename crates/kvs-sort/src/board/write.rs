@@ -198,6 +198,7 @@ impl Standings<'_> {
             period: self.period(),
             other_periods: Vec::new(),
             displaced: None,
+            keep_displaced: false,
         };
 
         if let Some(stored) = &stored {

@@ -106,7 +106,8 @@ class Board(Handle):
     ) -> types.SubmitResult:
         """Keeps the better of the stored score and this one.
 
-        Each period's result has the replaced data as `displaced`.
+        Each period's result has the replaced data as `displaced`, and `keep_displaced` if a closed period may
+        still have that data.
         """
         return self.submit("best", member, score, data=data, idempotency_key=idempotency_key)
 

@@ -25,6 +25,24 @@ async fn each_period_returns_the_data_that_it_has_lost() {
 }
 
 #[tokio::test]
+async fn data_that_a_closed_period_may_have_is_flagged() {
+    let board =
+        Fixture::new().declare(Rules::default().periods([Cycle::Season, Cycle::AllTime])).await;
+    let keeps = async |score, data: &str| {
+        let board = board.clone().with(keyed(data));
+        let reply = board.best("ann", score).data(data).await.unwrap();
+        [reply.keep_displaced, reply.other_periods[0].keep_displaced]
+    };
+    assert_eq!(keeps(1, "a").await, [false, false]);
+    assert_eq!(keeps(2, "b").await, [false, false]);
+    board.close_season().await.unwrap();
+    for _retry in 0..2 {
+        assert_eq!(keeps(3, "c").await, [false, true], "the closed season has b");
+    }
+    assert_eq!(keeps(4, "d").await, [false, false]);
+}
+
+#[tokio::test]
 async fn a_batch_returns_up_to_a_mebibyte() {
     let board = Fixture::new().declare(Rules::default()).await;
     let runs =

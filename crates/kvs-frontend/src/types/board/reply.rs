@@ -147,6 +147,10 @@ pub struct SubmitResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "server", schema(value_type = Option<JsonData>, nullable = false))]
     pub displaced: Option<Content>,
+    /// Present and true if a closed period may still have the `displaced` data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub keep_displaced: Option<bool>,
 }
 
 /// The result of a submit without ranks, or of a correction.
@@ -251,6 +255,7 @@ pub fn submitted(result: &Submitted<Score>, quoted: bool) -> SubmitResult {
         period: period(&result.period),
         other_periods: None,
         displaced: result.displaced.clone().map(Content::Bytes),
+        keep_displaced: result.keep_displaced.then_some(true),
     };
     let other_periods = Some(result.other_periods.iter().map(in_period).collect());
     SubmitResult { other_periods, ..in_period(result) }

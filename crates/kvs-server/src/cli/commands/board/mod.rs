@@ -159,7 +159,8 @@ fn change(result: &Submitted<Score>) -> String {
 fn displaced(result: &Submitted<Score>) -> String {
     let in_period = |it: &Submitted<Score>| {
         let data = String::from_utf8_lossy(it.displaced.as_ref()?);
-        Some(format!(", displaced {data:?} in {}", it.period.id))
+        let warning = if it.keep_displaced { " (a closed period may still use it)" } else { "" };
+        Some(format!(", displaced {data:?} in {}{warning}", it.period.id))
     };
     std::iter::once(result).chain(&result.other_periods).filter_map(in_period).collect()
 }
