@@ -25,8 +25,7 @@ pub mod hyperloglog;
 mod invalid;
 #[doc(hidden)]
 pub mod location;
-#[doc(hidden)]
-pub mod progress;
+mod progress;
 pub mod rdb;
 #[doc(hidden)]
 pub mod records;

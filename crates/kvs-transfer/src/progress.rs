@@ -26,14 +26,12 @@ impl Progress {
         Self(Arc::new(callback))
     }
 
-    #[doc(hidden)]
-    pub fn report(&self, update: Update) {
+    pub(crate) fn report(&self, update: Update) {
         (self.0)(update);
     }
 
     /// Returns a reader that reports how many bytes have been read from `inner`.
-    #[doc(hidden)]
-    pub fn reader<R: Read>(self, inner: R) -> Reader<R> {
+    pub(crate) fn reader<R: Read>(self, inner: R) -> Reader<R> {
         Reader { inner, position: 0, progress: self }
     }
 }
@@ -45,7 +43,7 @@ impl Default for Progress {
 }
 
 /// See [`Progress::reader`].
-pub struct Reader<R> {
+pub(crate) struct Reader<R> {
     inner: R,
     position: u64,
     progress: Progress,

@@ -1,7 +1,7 @@
 //! Draws the progress of an import.
 
 use indicatif::ProgressBar;
-use kvs_transfer::progress::{Progress, Update};
+use kvs_transfer::export::{Progress, Update};
 
 /// Returns a callback that draws an import's progress on `bar`.
 pub(crate) fn callback(bar: ProgressBar) -> Progress {

@@ -178,8 +178,7 @@ impl Writes {
     }
 
     /// Encodes a copy of writes to the records of `partition`.
-    #[doc(hidden)]
-    pub fn of_records(partition: &[u8], writes: &Batch) -> Result<Self> {
+    pub(crate) fn of_records(partition: &[u8], writes: &Batch) -> Result<Self> {
         let mut copy = Self::encode_one(RECORDS, partition, rows_of(writes), writes.priority())?;
         copy.tag();
         Ok(copy)
