@@ -46,7 +46,10 @@ enum Repr {
 
 impl Answer {
     /// Creates a reply from a value.
-    #[doc(hidden)]
+    ///
+    /// ```
+    /// assert_eq!(kvs_consistency::Answer::value(7_u8).take::<u8>().unwrap(), 7);
+    /// ```
     pub fn value(value: impl Value) -> Self {
         Self(Repr::Value(Output::new(value)))
     }

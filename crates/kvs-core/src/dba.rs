@@ -45,6 +45,9 @@ pub use crate::page_stream::BoxStream;
 /// let rows = Store::memory().rows(RowKind::Plain);
 /// rows.put(&Key::from("greeting"), b"hello".to_vec()).await?;
 /// assert_eq!(rows.get(&Key::from("greeting")).await?, Some(b"hello".to_vec()));
+/// if let Some(found) = rows.try_get(b"nobody", b"") {
+///     assert_eq!(found?, None);
+/// }
 ///
 /// rows.write(b"user/42", Batch::new().put("email", "a@b.c").put("name", "Ada")).await?;
 /// let page = rows.scan(b"user/42", &Scan::all()).await?;
@@ -83,13 +86,12 @@ pub trait Dba: Send + Sync + 'static {
     // first three don't default to the wrapped store's, so that a wrapper sees every read and write.
 
     /// Attempts a [`get`](Self::get) without waiting. Returns `None` if the read would wait.
-    #[doc(hidden)]
+    /// The caller then falls back to `get`, so a store need not implement this. See [`Dba`] for an example.
     fn try_get(&self, _partition: &[u8], _clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
         None
     }
 
     /// Like [`try_get`](Self::try_get), for a row that isn't worth caching. It must not be a header.
-    #[doc(hidden)]
     fn try_get_once(&self, partition: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
         self.try_get(partition, clustering)
     }

@@ -35,7 +35,6 @@ impl Outcome {
     /// let message = "the disk is full; nothing was changed";
     /// assert_eq!(kvs_core::Outcome::NotApplied.remove_from(message), "the disk is full");
     /// ```
-    #[doc(hidden)]
     pub fn remove_from(self, message: &str) -> String {
         message.replace(self.suffix(), "")
     }
@@ -440,13 +439,14 @@ impl DbaError {
     ///
     /// ```
     /// assert!(!kvs_core::DbaError::Deadline { operation: "get" }.is_damage());
+    /// assert_eq!(kvs_core::DbaError::Deadline { operation: "get" }.damage_cause(), None);
     /// ```
     pub fn is_damage(&self) -> bool {
         self.damage().is_some()
     }
 
-    /// Returns the engine's own message about the damage, without advice.
-    #[doc(hidden)]
+    /// Returns the engine's own message about damaged data, without advice, or `None` for any other error.
+    /// See [`is_damage`](Self::is_damage) for an example.
     pub fn damage_cause(&self) -> Option<&str> {
         self.damage().map(|damage| damage.cause.as_str())
     }

@@ -82,7 +82,13 @@ pub fn check_transaction(batches: &[(Arc<[u8]>, Batch)]) -> Result<(), LimitErro
 
 /// Returns the maximum number of operations in a transaction on this many partitions: two for each, and at least
 /// [`TRANSACTION_OPS_MAX`].
-#[doc(hidden)]
+///
+/// ```
+/// use kvs_core::limits;
+///
+/// assert_eq!(limits::transaction_ops_max(1), limits::TRANSACTION_OPS_MAX);
+/// assert_eq!(limits::transaction_bytes_max(), limits::BATCH_BYTES_MAX);
+/// ```
 pub fn transaction_ops_max(partitions: usize) -> usize {
     let lowered = crate::simulated::transaction_ops();
     #[cfg(any(test, feature = "conformance"))]
@@ -91,7 +97,7 @@ pub fn transaction_ops_max(partitions: usize) -> usize {
 }
 
 /// Returns the maximum size of what the commands of a transaction write: [`BATCH_BYTES_MAX`], unless a simulation lowers it.
-#[doc(hidden)]
+/// See [`transaction_ops_max`] for an example.
 pub fn transaction_bytes_max() -> usize {
     crate::simulated::transaction_bytes().unwrap_or(BATCH_BYTES_MAX)
 }

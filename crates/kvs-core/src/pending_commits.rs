@@ -26,6 +26,7 @@ use crate::lock_guard::Held;
 /// let commits = PendingCommits::new(false);
 /// commits.defer(true, Box::pin(async { Ok(()) }));
 /// assert!(commits.is_behind() && commits.is_ordered());
+/// commits.on_success(|| println!("committed"));
 /// commits.wait().await?;
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```
@@ -75,7 +76,7 @@ impl PendingCommits {
     }
 
     /// Runs `action` if and when [`wait`](Self::wait) succeeds.
-    #[doc(hidden)]
+    /// The action runs under a lock, so it must not use these commits. See [`PendingCommits`] for an example.
     pub fn on_success(&self, action: impl FnOnce() + Send + 'static) {
         let mut state = self.0.lock();
         let earlier = state.on_success.take();
@@ -150,8 +151,7 @@ impl PendingCommits {
         poll_fn(|context| self.poll_wait(context)).await
     }
 
-    /// Polls [`wait`](Self::wait).
-    #[doc(hidden)]
+    /// Polls [`wait`](Self::wait), for a caller that implements a future itself.
     pub fn poll_wait(&self, context: &mut Context<'_>) -> Poll<Result<()>> {
         let State { commits, may_have_written, first_error, on_success, .. } = &mut *self.0.lock();
         while let Some((is_write, commit)) = commits.front_mut() {

@@ -24,6 +24,7 @@ use crate::state::{Endpoint, Topology};
 /// ```
 /// let options = kvs_redis::Options { scripts: false, ..Default::default() };
 /// assert_eq!(options.slow_log_max_len, 128);
+/// assert!(kvs_redis::Options::check_services(&options.sentinel_services).is_ok());
 /// ```
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -76,7 +77,7 @@ impl Default for Options {
 
 impl Options {
     /// Returns what is wrong with a value of [`sentinel_services`](Self::sentinel_services), if anything is.
-    #[doc(hidden)]
+    /// See [`Options`] for an example.
     pub fn check_services(services: &[(String, Database)]) -> Result<(), &'static str> {
         // Events separate their fields with spaces.
         let is_valid = |name: &str| {

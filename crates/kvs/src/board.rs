@@ -27,6 +27,6 @@ pub use kvs_sort::board::{
     Alteration, BoardError, BoardInfo, BoardRefusal, COLUMNS_MAX, Closing, Cohort, CohortEntry,
     CohortView, Column, ColumnType, Correction, Cycle, DATA_BYTES_MAX, Direction, ENTRIES_MAX,
     Entry, KEEP_MAX, League, LeagueOptions, MEMBER_BYTES_MAX, Mode, Movement, Number, Page, Period,
-    PeriodInfo, PeriodKind, RankStyle, Results, Rules, Score, Start, Submission, Submitted, TYPE,
-    Ties, UPDATES_MAX, Updated, closings_feed,
+    PeriodInfo, PeriodKind, Query, RankStyle, Results, Rules, Score, Start, Submission, Submitted,
+    TYPE, Ties, UPDATES_MAX, Updated, closings_feed,
 };

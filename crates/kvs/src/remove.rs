@@ -14,9 +14,18 @@ use crate::kvs::Kvs;
 impl Kvs {
     /// Deletes an entity, including the files of a directory and the index that they form.
     ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
+    /// let kvs = kvs::Kvs::memory();
+    /// kvs.files("photos").create("cat.jpg").await?;
+    /// let photos = kvs::EntityName { name: "photos".into(), kind: kvs::Files::TYPE.into() };
+    /// kvs.remove_with_contents(photos, &Default::default()).await?;
+    /// assert!(kvs.files("photos").size("cat.jpg").await.is_err());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    ///
     /// # Errors
     /// Some of the files may be deleted after an error.
-    #[doc(hidden)]
     #[boxed]
     pub async fn remove_with_contents(
         &self,

@@ -58,7 +58,7 @@ pub(crate) trait RankedType<T, E>: Send {
 /// ```
 /// # use std::sync::Arc;
 /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
-/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// # tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
 /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
 /// # let kvs = kvs_consistency::Executor::local(Arc::new(store), Env::system());
 /// let teams = kvs.leaderboard::<u64>("fantasy");
@@ -66,7 +66,8 @@ pub(crate) trait RankedType<T, E>: Send {
 ///
 /// let mut rescored = teams.replacement().await?;
 /// for team in 1..=3 {
-///     rescored.add((team, 10.0 * team as f64)).await?;
+///     let score = rescored.during(async { 10.0 * team as f64 }).await?;
+///     rescored.add((team, score)).await?;
 /// }
 /// assert_eq!(teams.len().await?, 1);
 /// assert_eq!(rescored.finish().await?, 3);
@@ -124,7 +125,7 @@ impl<T, E> Replacement<T, E> {
     }
 
     /// Awaits `work` that adds no entries, and keeps the replacement from being abandoned.
-    #[doc(hidden)]
+    /// Needs the runtime's timers. See [`Replacement`] for an example.
     pub async fn during<R>(&mut self, work: impl Future<Output = R>) -> Result<R> {
         let mut work = std::pin::pin!(work);
         loop {

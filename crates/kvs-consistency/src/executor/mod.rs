@@ -55,7 +55,6 @@ impl Executor {
 
     /// Like [`local`](Self::local), for a store that may hold garbage from an earlier run. The garbage collector starts
     /// at once, instead of with the first command that leaves garbage.
-    #[doc(hidden)]
     pub fn local_persistent(store: Arc<dyn EntityStore>, env: Env) -> Self {
         let local = Local::new(store, env);
         local.start_gc();

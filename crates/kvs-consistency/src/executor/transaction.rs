@@ -44,6 +44,8 @@ const BACKOFF: Backoff = Backoff::from_millis(4, 500);
 /// # let kvs = Executor::local(Arc::new(store), Env::system());
 /// # let options = CallOptions::default();
 /// let step = kvs.transaction(["match/7/goals", "match/7/table"], &options).await?;
+/// step.feed::<String>("match/7/goals").add(&"9' offside".to_owned()).await?;
+/// step.discard_writes().await?;
 /// let goal = step.feed::<String>("match/7/goals").add(&"12' Saka".to_owned()).await?;
 /// step.leaderboard::<String>("match/7/table").add(&"Arsenal".to_owned(), 1.0).await?;
 /// step.commit().await?;
@@ -102,7 +104,7 @@ impl Transaction {
     }
 
     /// Discards the writes so far, and keeps the locks. Unlike dropping the transaction, this lets a commit confirm its reads.
-    #[doc(hidden)]
+    /// See [`Transaction`] for an example.
     pub async fn discard_writes(&self) -> Result<()> {
         self.open.discard_writes().await
     }

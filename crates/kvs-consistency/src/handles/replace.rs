@@ -33,7 +33,6 @@ impl<M: Into<Vec<u8>> + Send + 'static> ZSet<M> {
     }
 
     /// Like `replacement().await?.force()`, but doesn't read the old members.
-    #[doc(hidden)]
     pub async fn forced_replacement(&self) -> Result<Replacement<(M, f64)>> {
         let build = build(&self.entity, zset::bulk::header).await?;
         Ok(Replacement::new(self.entity.clone(), build, ZSetRows { long_members: None }))

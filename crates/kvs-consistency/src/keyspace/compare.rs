@@ -11,7 +11,20 @@ use crate::registry::{DataType, Row};
 
 impl Executor {
     /// Returns whether the entity `name` has the same contents as `other_name` in `other`.
-    #[doc(hidden)]
+    ///
+    /// Use this to verify a copy while neither entity changes. It compares stored rows, so entities that got equal values
+    /// through different writes may differ.
+    ///
+    /// ```
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(std::sync::Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = kvs_consistency::Executor::local(std::sync::Arc::new(store), Env::system());
+    /// kvs.register::<u32>("home").set(&2).await?;
+    /// kvs.register::<u32>("away").set(&1).await?;
+    /// assert!(!kvs.has_same_contents(b"home", &kvs, b"away").await?);
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
     #[boxed]
     pub async fn has_same_contents(
         &self,

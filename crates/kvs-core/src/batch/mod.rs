@@ -47,6 +47,7 @@ impl Op {
 ///
 /// let batch = Batch::new().put("a", "1").put("b", "2").delete("c");
 /// assert_eq!(batch.len(), 3);
+/// assert!(batch.is_change() && !batch.invisible().is_change());
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
@@ -100,7 +101,7 @@ impl Batch {
 
     /// Marks that no reader sees these writes, because they only stage rows or delete garbage. They don't count as a change
     /// of a watched entity.
-    #[doc(hidden)]
+    /// See [`Batch`] for an example.
     pub fn invisible(self) -> Self {
         Self { is_invisible: true, ..self }
     }
@@ -119,7 +120,7 @@ impl Batch {
     }
 
     /// Returns whether the batch has writes that aren't [invisible](Self::invisible).
-    #[doc(hidden)]
+    /// See [`Batch`] for an example.
     pub fn is_change(&self) -> bool {
         !self.is_invisible && !self.is_empty()
     }

@@ -148,7 +148,18 @@ pub enum Io {
 }
 
 /// Verifies an engine's files against their checksums, without using or filling the engine's cache.
-#[doc(hidden)]
+///
+/// ```
+/// use kvs_core::engine::{Engine, EngineError};
+///
+/// fn verify(engine: &dyn Engine) -> Result<(), EngineError> {
+///     engine.flush()?;
+///     if let Some(mut verifier) = engine.verifier() {
+///         while verifier.step()?.is_some() {}
+///     }
+///     Ok(())
+/// }
+/// ```
 pub trait Verifier: Send {
     /// Verifies up to about a MiB. Returns the number of bytes, or `None` at the end. May block.
     fn step(&mut self) -> EngineResult<Option<u64>>;
@@ -243,13 +254,13 @@ pub trait Engine: Send + Sync + 'static {
     }
 
     /// Returns a verifier for the engine's files. Without one, a scrub reads all rows. May block.
-    #[doc(hidden)]
+    /// See [`Verifier`] for an example.
     fn verifier(&self) -> Option<Box<dyn Verifier>> {
         None
     }
 
     /// Moves all writes from the engine's log into its tables. May block.
-    #[doc(hidden)]
+    /// See [`Verifier`] for an example.
     fn flush(&self) -> EngineResult<()> {
         Ok(())
     }

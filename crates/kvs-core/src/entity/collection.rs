@@ -146,8 +146,7 @@ impl<S: CollectionState> Collection<S> {
         self.key_of(&[suffix])
     }
 
-    /// Like [`key`](Self::key), for a suffix in several parts.
-    #[doc(hidden)]
+    /// Like [`key`](Self::key), for a suffix in several parts: `key_of(&[b"a", b"b"])` equals `key(b"ab")`.
     pub fn key_of(&self, parts: &[&[u8]]) -> Vec<u8> {
         let generation = self.generation.to_be_bytes();
         let (_, generation) = generation.split_at(8 - S::GENERATION_BYTES);

@@ -24,6 +24,7 @@
 //! let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"large");
 //! let batch = Batch::new().put(header::CLUSTERING, header::encode("example", &())?);
 //! rows.write((0..=255).fold(batch, |batch, n| batch.put([0x10, n], []))).await?;
+//! assert_eq!(rows.scan(&lifecycle::scan(vec![0x10, 0]..vec![0x10, 3])).await?.len(), 3);
 //!
 //! lifecycle::delete(&rows).await?;
 //! assert!(rows.header().await?.is_none() && lifecycle::has_marker(&rows).await?);
@@ -292,7 +293,7 @@ fn no_rows() -> KeyRange {
 }
 
 /// Returns a scan of `range`.
-#[doc(hidden)]
+/// See the [module](self) for an example.
 pub fn scan(range: KeyRange) -> Scan {
     Scan::range((Bound::Included(range.start), Bound::Excluded(range.end)))
 }

@@ -34,6 +34,7 @@ use crate::scan::{Range, Scan, prefix_end};
 /// let (count, expires_at_ms) = rows.state::<u64>("counter").await?.unwrap_or_default();
 /// let header = header::with_expiry(header::encode("counter", &(count + 1))?, expires_at_ms);
 /// rows.write(Batch::new().put(header::CLUSTERING, header)).await?;
+/// assert_eq!(rows.row_once(&[0x10]).await?, None);
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```
 #[derive(Clone)]
@@ -132,7 +133,7 @@ impl Rows {
     }
 
     /// Like [`row`](Self::row), without caching the row, because the command will delete it. It must not be the header.
-    #[doc(hidden)]
+    /// See [`Rows`] for an example.
     pub async fn row_once(&self, clustering: &[u8]) -> Result<Option<Vec<u8>>> {
         if let Some(found) = self.dba.try_get_once(&self.name, clustering) {
             return found;

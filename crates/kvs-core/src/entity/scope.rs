@@ -68,7 +68,7 @@ impl Scope {
     }
 
     /// Returns whether the scope has no writes.
-    #[doc(hidden)]
+    /// See [`mark`](Self::mark) for an example.
     pub fn is_empty(&self) -> bool {
         self.written.lock().is_empty()
     }
@@ -90,6 +90,7 @@ impl Scope {
     /// # use std::sync::Arc;
     /// # use kvs_core::{Batch, RowKind, Store, entity::Scope};
     /// let scope = Scope::shared(*b"cup", Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// assert!(scope.is_empty());
     /// scope.add(Batch::new().put("a", "one"));
     /// assert_eq!(scope.mark().map(|marked| (marked.rows, marked.bytes)), Some((1, 4)));
     /// scope.add(Batch::new().put("a", "two").put("b", "three"));

@@ -59,6 +59,9 @@
 //!
 //! assert!(photos.delete("cat.jpg").await?);
 //! assert_eq!(photos.cleanup().await?.chunks, 2);
+//!
+//! let guarded = photos.reserved_by("ALBUM", "the album".to_owned());
+//! assert!(matches!(guarded.create("ALBUM").await, Err(FileError::Reserved { .. })));
 //! # Ok::<(), FileError>(()) }).unwrap();
 //! ```
 //!

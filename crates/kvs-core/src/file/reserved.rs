@@ -13,7 +13,7 @@ impl Files {
     /// `marker` itself. `owner` names the owning component in the error.
     ///
     /// This guards against mistakes, not races: the check and the change are separate commands.
-    #[doc(hidden)]
+    /// See the [module](crate::file) for an example.
     #[must_use]
     pub fn reserved_by(self, marker: &'static str, owner: String) -> Self {
         let Access { directories: inner, name } = self.directory;

@@ -38,13 +38,16 @@ impl FileId {
     }
 
     /// Creates an id from its bytes.
-    #[doc(hidden)]
+    ///
+    /// ```
+    /// assert_eq!(kvs_core::file::FileId::from_array([7; 16]).to_array(), [7; 16]);
+    /// ```
     pub fn from_array(bytes: [u8; 16]) -> Self {
         Self(bytes)
     }
 
     /// Returns the id's bytes.
-    #[doc(hidden)]
+    /// See [`from_array`](Self::from_array) for an example.
     pub fn to_array(self) -> [u8; 16] {
         self.0
     }

@@ -81,9 +81,14 @@ impl Listening {
 
     /// Opens a second port that is only a sentinel, and returns its address.
     ///
+    /// ```
+    /// # fn example(mut listening: kvs_redis::Listening) -> std::io::Result<()> {
+    /// let address = listening.open_sentinel_port(([127, 0, 0, 1], 26379).into())?;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// Fails if the server is no [sentinel](crate::Options::sentinel), or if the address can't be bound.
-    #[doc(hidden)]
     pub fn open_sentinel_port(&mut self, address: SocketAddr) -> io::Result<SocketAddr> {
         let server = self.server.clone();
         let (Some(sentinel), Some(node)) = (&server.discovery.sentinel, server.kvs.node()) else {

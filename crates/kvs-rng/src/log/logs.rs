@@ -140,7 +140,6 @@ impl Logs {
     }
 
     /// Returns whether gossip reports `node` as up.
-    #[doc(hidden)]
     pub fn is_up(&self, node: NodeId) -> bool {
         self.driver.peers.is_up(node)
     }

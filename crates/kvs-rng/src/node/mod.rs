@@ -242,7 +242,15 @@ impl Node {
     }
 
     /// Returns advice for the operator if too few voters are up to change the layout.
-    #[doc(hidden)]
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// # use kvs_rng::node::{Node, NodeConfig};
+    /// # let config = NodeConfig::new("ada", "127.0.0.1:0".parse()?);
+    /// let node = Node::start(&kvs_core::Store::memory(), config).await?;
+    /// assert_eq!(node.voter_warning(), None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn voter_warning(&self) -> Option<String> {
         self.health.voter_warning()
     }

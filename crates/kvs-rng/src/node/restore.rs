@@ -78,10 +78,19 @@ impl Node {
     }
 
     /// Resumes writes after an interrupted restore. Returns `false` if there is none.
+    /// The data that the restore has written stays.
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// # use kvs_rng::node::{Node, NodeConfig};
+    /// # let config = NodeConfig::new("ada", "127.0.0.1:0".parse()?);
+    /// let node = Node::start(&kvs_core::Store::memory(), config).await?;
+    /// assert!(!node.abort_restore().await?);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     ///
     /// # Errors
     /// [`ProposeError::Refused`] if a restore is running.
-    #[doc(hidden)]
     #[boxed]
     pub async fn abort_restore(&self) -> Result<bool, ProposeError> {
         match self.restore() {

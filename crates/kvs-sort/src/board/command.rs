@@ -225,36 +225,59 @@ pub enum BoardCommand {
     #[doc(hidden)]
     SwapEntries { new: Box<NewEntries>, len: u64 },
     /// Like `Submit`, but returns [`Updated`](super::Updated).
-    #[doc(hidden)]
     SubmitUnranked {
+        /// The period that must be open.
         period: Option<Period>,
+        /// How the scores combine with the stored ones.
         mode: Mode,
+        /// The scores, in the order in which they apply.
         submissions: Vec<Submission<OrderedBytes>>,
     },
     /// Corrects scores. Returns [`Updated`](super::Updated).
-    #[doc(hidden)]
-    Correct { correction: Correction, submissions: Vec<Submission<OrderedBytes>> },
+    Correct {
+        /// Which periods change, and how.
+        correction: Correction,
+        /// The scores, in the order in which they apply.
+        submissions: Vec<Submission<OrderedBytes>>,
+    },
     /// Changes `keep` and `limit`. Returns whether they differ (a plain `bool`).
-    #[doc(hidden)]
+    /// The alteration must not change the league, because this command's encoding omits those changes.
     Alter(Alteration),
     /// Removes a page of the entries beyond the size limit. Returns a plain [`Cleaned`].
-    #[doc(hidden)]
     Trim,
-    /// Replaces a member's data, in all periods unless one is named. Returns a plain [`Found`](super::member::Found).
-    #[doc(hidden)]
-    SetData { period: Option<Period>, member: OrderedBytes, data: Vec<u8> },
-    /// Removes a member from all periods. Returns a plain [`Found`](super::member::Found).
-    #[doc(hidden)]
-    Erase { member: OrderedBytes },
-    /// Returns a plain [`Found`](super::member::Found).
-    #[doc(hidden)]
-    Find { member: OrderedBytes },
+    /// Replaces a member's data, in all periods unless one is named. Returns a plain [`Found`](super::Found).
+    SetData {
+        /// The only period to change. `None` stands for all periods here.
+        period: Option<Period>,
+        /// The member.
+        member: OrderedBytes,
+        /// The new data.
+        data: Vec<u8>,
+    },
+    /// Removes a member from all periods. Returns a plain [`Found`](super::Found).
+    Erase {
+        /// The member.
+        member: OrderedBytes,
+    },
+    /// Lists the periods in which a member has an entry. Returns a plain [`Found`](super::Found).
+    Find {
+        /// The member.
+        member: OrderedBytes,
+    },
     /// Like `Info`, but returns the revisions first.
     #[doc(hidden)]
     Describe { is_after_roll: bool },
     /// Like `Read`, but returns the period's revision, and a page for each query.
-    #[doc(hidden)]
-    ReadAll { period: Option<Period>, ranks: RankStyle, queries: Vec<Query>, is_after_roll: bool },
+    ReadAll {
+        /// The period to read.
+        period: Option<Period>,
+        /// The style of the ranks.
+        ranks: RankStyle,
+        /// The entries to read.
+        queries: Vec<Query>,
+        /// Whether to answer even if a rollover is due.
+        is_after_roll: bool,
+    },
     /// Reads cohorts or tiers.
     #[doc(hidden)]
     League { period: Option<Period>, query: LeagueQuery, is_after_roll: bool },
@@ -272,8 +295,11 @@ pub enum BoardCommand {
         submissions: Vec<Submission<OrderedBytes>>,
     },
     /// Sets the tiers of members. Returns a plain list of the tiers that they had.
-    #[doc(hidden)]
-    SetTiers { tiers: Vec<(OrderedBytes, u32)> },
+    /// Needs feature level 4.
+    SetTiers {
+        /// Each member with its new tier.
+        tiers: Vec<(OrderedBytes, u32)>,
+    },
     /// Like `Alter`, and changes the league too.
     #[doc(hidden)]
     AlterLeague(Box<(Alteration, LeagueChange)>),

@@ -12,7 +12,7 @@ use super::{MEMBER_BYTES_MAX, Period};
 /// The number of periods that one command changes.
 const STEP_PERIODS: usize = 100;
 
-/// Where a command has found a member.
+/// Where a command has found a member. See the [module](crate::board) for an example.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Found {
     /// The readable periods in which the member has an entry.

@@ -5,18 +5,24 @@
 //!
 //! ```
 //! use std::sync::Arc;
+//! use kvs_core::codec::ordered::OrderedBytes;
 //! use kvs_core::entity::{LocalEntities, operation};
 //! use kvs_core::env::Env;
 //! use kvs_core::{CallOptions, RowKind, Store};
-//! use kvs_sort::board::{BoardCommand, Column, Cycle, Rules};
+//! use kvs_sort::board::{BoardCommand, Column, Cycle, Found, Rules};
 //!
 //! # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
 //! let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
 //! let (options, env) = (CallOptions::default(), Env::system());
 //! let rules = Rules::new([Column::int("lap_ms").low_first()]).periods([Cycle::Weekly]);
+//! assert!(rules.has_closings());
 //! let declare = BoardCommand::Declare { rules };
 //! let is_new: bool = operation::run(&store, b"laps", declare, &options, &env).await?;
 //! assert!(is_new);
+//!
+//! let find = BoardCommand::Find { member: OrderedBytes::new("ann")? };
+//! let found: Found = operation::run(&store, b"laps", find, &options, &env).await?;
+//! assert!(found.periods.is_empty());
 //! # Ok::<(), operation::OperationError>(()) }).unwrap();
 //! ```
 //!
@@ -65,6 +71,7 @@ pub use correction::Correction;
 pub use error::{BoardError, BoardRefusal};
 pub use keywords::{ColumnType, Cycle, Direction, Mode, Movement, PeriodKind, RankStyle, Ties};
 pub use league::{Cohort, CohortEntry, CohortView, League, LeagueOptions, Results};
+pub use member::Found;
 pub use period::Period;
 pub use reply::{BoardInfo, Entry, Page, PeriodInfo, Submitted, Updated};
 pub use rules::{Column, Rules};

@@ -22,6 +22,7 @@ use super::{BoardRefusal, Cycle, PeriodKind, calendar};
 /// assert_eq!("week:-1".parse(), Ok(Period::WEEK.ago(1)));
 /// let first: Period = "week:2027-W01".parse()?;
 /// assert_eq!(first.ago(1).to_string(), "week:2026-W53");
+/// assert!(Period::WEEK.ago(1).is_relative() && !first.is_relative());
 /// # Ok::<(), kvs_sort::board::BoardRefusal>(())
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -97,7 +98,7 @@ impl Period {
     }
 
     /// Returns whether the name refers to another period after a rollover.
-    #[doc(hidden)]
+    /// See [`Period`] for an example.
     pub fn is_relative(self) -> bool {
         matches!(self.which, Which::Ago(_)) && self.kind != PeriodKind::AllTime
     }

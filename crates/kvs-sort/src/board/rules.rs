@@ -338,7 +338,7 @@ impl Rules {
     }
 
     /// Returns whether any period closes, so that the board writes to its [feed](super::closings_feed).
-    #[doc(hidden)]
+    /// See the [module](crate::board) for an example.
     pub fn has_closings(&self) -> bool {
         self.kinds().iter().any(|kind| *kind != PeriodKind::AllTime)
     }

@@ -76,13 +76,19 @@ use crate::error::Result;
 use crate::kvs::Kvs;
 
 /// Returns the name of the full-text index that a directory of files would store.
-#[doc(hidden)]
+/// See [`directory_of`] for an example.
 pub fn index_in(directory: &[u8]) -> Option<&str> {
     Indexes::name_of(std::str::from_utf8(directory).ok()?)
 }
 
 /// Returns the name of the directory that stores the full-text index `name`.
-#[doc(hidden)]
+///
+/// ```
+/// use kvs::search::{directory_of, index_in};
+///
+/// assert_eq!(index_in(&directory_of("matches")), Some("matches"));
+/// assert_eq!(index_in(b"photos"), None);
+/// ```
 pub fn directory_of(name: &str) -> Vec<u8> {
     Indexes::directory(name).into()
 }

@@ -2,10 +2,9 @@
 
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 use kvs_sort::board::{
-    Alteration, BoardCommand, BoardError, BoardRefusal, Correction, Period, Score, Submission,
-    Updated,
+    Alteration, BoardCommand, BoardError, BoardRefusal, Correction, Found, Period, Score,
+    Submission, Updated,
 };
-use kvs_sort::internal::Found;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

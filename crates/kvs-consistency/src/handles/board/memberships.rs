@@ -11,8 +11,7 @@ use kvs_core::entity::operation::Operation;
 use kvs_core::limits::at_most;
 use kvs_core::{BoxStream, DbaError, Outcome, Value};
 use kvs_sort::LeaderboardCommand;
-use kvs_sort::board::{BoardCommand, BoardError, BoardRefusal, Period, Score, TYPE};
-use kvs_sort::internal::Found;
+use kvs_sort::board::{BoardCommand, BoardError, BoardRefusal, Found, Period, Score, TYPE};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -73,6 +73,9 @@ where
     /// let mut neighbours = board.watch(|board| async move { board.around("ann", 2).await });
     /// board.add("ann", 3).await?;
     /// assert_eq!(neighbours.try_next().await?.map(|page| page.period.members), Some(1));
+    ///
+    /// let pages = board.read_all(&[1, 11].map(|rank| Query::Page { rank, limit: 10 })).await?;
+    /// assert_eq!((pages[0].entries.len(), pages[1].entries.len()), (1, 0));
     /// # Ok::<(), BoardError>(()) }).unwrap();
     /// ```
     pub fn watch<T, F>(
@@ -156,7 +159,7 @@ where
     }
 
     /// Runs queries for up to 1,000 entries in total, in one request.
-    #[doc(hidden)]
+    /// Returns a page for each query. See [`watch`](Self::watch) for an example.
     pub async fn read_all(&self, queries: &[Query]) -> Result<Vec<Page<M, S>>> {
         let (period, ranks) = (self.period, self.ranks);
         let all = |is_after_roll| BoardCommand::ReadAll {

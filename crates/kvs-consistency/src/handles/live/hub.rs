@@ -147,7 +147,6 @@ impl<E: Encoder> Hub<E> {
     }
 
     /// Like [`subscribe`](Self::subscribe), but a timeline seems to follow only the feeds that `is_visible` accepts.
-    #[doc(hidden)]
     pub async fn subscribe_where(
         &self,
         source: Source,

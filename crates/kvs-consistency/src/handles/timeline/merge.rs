@@ -94,6 +94,9 @@ pub struct TimelinePage<T> {
 /// let second = goals.page(first.next.as_ref(), 2).await?;
 /// assert_eq!((first.entries[0].item.value, second.entries[0].item.value), (51, 12));
 /// assert_eq!(second.next, None);
+///
+/// let one_match = goals.retain(|feed| feed == b"match/8");
+/// assert_eq!(one_match.newest().await?, Some(first.entries[0].cursor()));
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```
 pub struct Merge<T> {
@@ -128,7 +131,7 @@ impl<T: Value> Merge<T> {
     }
 
     /// Keeps only the feeds whose names `keep` accepts.
-    #[doc(hidden)]
+    /// See [`Merge`] for an example.
     #[must_use]
     pub fn retain(mut self, mut keep: impl FnMut(&[u8]) -> bool) -> Self {
         self.feeds.retain(|feed| keep(feed));
@@ -184,8 +187,7 @@ impl<T: Value> Merge<T> {
         Ok(unread)
     }
 
-    /// Returns the position of the newest entry.
-    #[doc(hidden)]
+    /// Returns the position of the newest entry, or `None` if the feeds are empty. See [`Merge`] for an example.
     pub async fn newest(&self) -> Result<Option<TimelineCursor>> {
         Ok(self.encoded_page(None, 1, &None).await?.entries.first().map(TimelineEntry::cursor))
     }

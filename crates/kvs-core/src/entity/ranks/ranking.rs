@@ -48,6 +48,7 @@ pub(super) const ENTRIES: u8 = 0x02;
 ///
 /// let mut teams = Ranking::new(&rows, vec![0x10], len);
 /// assert_eq!(teams.rank(b"c").await?, 2);
+/// assert!(!teams.forget(b"never inserted").await?);
 /// teams.remove(b"a");
 /// assert_eq!(teams.page(0..10, Order::Descending).await?, [b"c", b"b"]);
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
@@ -119,7 +120,8 @@ impl<'a> Ranking<'a> {
 
     /// Removes the keys that end with `suffix` from the journal, which lists the last changes. Their removal must have been written.
     /// The caller holds the entity's lock. Returns whether the journal had such a key.
-    #[doc(hidden)]
+    ///
+    /// Call this when a removed key must not remain there. See [`Ranking`] for an example.
     pub async fn forget(&self, suffix: &[u8]) -> Result<bool> {
         let batch = forget(self.rows.dba(), self.part(), suffix, self.len).await?;
         if batch.is_empty() {

@@ -219,6 +219,7 @@ impl Logs {
     /// # let config = NodeConfig::new("ada", "127.0.0.1:0".parse()?);
     /// let node = Node::start(&kvs_core::Store::memory(), config).await?;
     /// node.logs().limit_retention(1 << 30);
+    /// assert_eq!(node.logs().retention_limit(), 1 << 30);
     /// assert_eq!(node.logs().retained_bytes(), 0);
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
@@ -226,8 +227,7 @@ impl Logs {
         self.driver.retention.limit.store(bytes, Ordering::Relaxed);
     }
 
-    /// Returns that limit, in bytes.
-    #[doc(hidden)]
+    /// Returns the budget that [`limit_retention`](Self::limit_retention) sets, in bytes.
     pub fn retention_limit(&self) -> u64 {
         self.driver.retention.limit()
     }
