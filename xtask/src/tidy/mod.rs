@@ -12,6 +12,7 @@ mod cycles;
 mod data_types;
 mod docs;
 mod error_text;
+mod hidden;
 mod imports;
 mod inheritance;
 mod layers;
@@ -34,6 +35,7 @@ const RULES: &[fn(&Workspace) -> Vec<Violation>] = &[
     data_types::check,
     docs::check,
     error_text::check,
+    hidden::check,
     inheritance::check,
     manual::check,
     modules::check,
