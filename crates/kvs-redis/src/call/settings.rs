@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use kvs::cluster::OwnerCallError;
+use kvs::cluster::{Level, OwnerCallError, Unready};
 use kvs::env::Background;
 use kvs::internal::key_events::{Subscription, Topic};
 use kvs::internal::{MovePhase, REDIS_SETTINGS, RedisSettings};
@@ -245,6 +245,13 @@ impl Server {
         if self.settings.confirmed().is_none()
             && let Err(cause) = self.stored_settings(Consistency::Linearizable).await
         {
+            // If the read's last attempt ran out of time, its error doesn't name the upgrade.
+            let cause = match self.kvs.node().and_then(|node| node.layout()) {
+                Some(layout) if layout.level() < Level::OLDEST_SERVED => {
+                    Unready::Upgrading.to_string()
+                }
+                _ => cause.to_string(),
+            };
             let down = self.members_down().join(", ");
             let awaited = if down.is_empty() { down } else { format!(" (waiting for {down})") };
             return Err(ErrorReply::unavailable(format_args!(
