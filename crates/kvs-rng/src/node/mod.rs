@@ -158,13 +158,14 @@ impl Node {
     /// that rejects the node.
     #[boxed]
     pub async fn start(store: &Store, config: NodeConfig) -> Result<Self, NodeError> {
-        let mut is_rebuilt = false;
+        let mut rebuilds = 0;
         loop {
             match start::start(store, config.clone()).await {
                 Err(NodeError::Store(_) | NodeError::Entering(_) | NodeError::Consensus(_))
-                    if !is_rebuilt && disk::startup::rebuild(store).await? =>
+                    if rebuilds < disk::startup::REBUILDS_MAX
+                        && disk::startup::rebuild(store).await? =>
                 {
-                    is_rebuilt = true
+                    rebuilds += 1;
                 }
                 started => return started,
             }

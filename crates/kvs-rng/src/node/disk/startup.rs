@@ -18,6 +18,9 @@ use crate::node::identity::{self, Identity};
 use crate::node::{NodeError, idle_sync};
 use crate::replica::Replica;
 
+/// How often one start may [`rebuild`] the store. A bad disk can damage the new store too.
+pub(in crate::node) const REBUILDS_MAX: usize = 5;
+
 /// Returns whether the ring keeps more than one copy of its data.
 pub(super) fn has_replicas(layout: &Layout) -> bool {
     layout.quorum().n > 1 && layout.members().len() > 1
