@@ -39,6 +39,8 @@ struct Write {
     follows: Option<u64>,
     /// The slowest clock at the start, or `None` if the write was refused.
     begun_ms: Option<u64>,
+    /// Whether all nodes knew the ring's time at the start.
+    is_confirmed: bool,
     /// The fastest clock at the acknowledgement.
     acknowledged_ms: Option<u64>,
 }
@@ -63,8 +65,9 @@ impl Journal {
         let mut follows = None;
         while context.is_working() {
             let begun_ms = self.clocks.lock().values().map(|clock| clock.now_ms()).min();
-            let (id, write) =
-                (context.world.next_id(), Write { follows, begun_ms, acknowledged_ms: None });
+            let is_confirmed = self.clocks.lock().values().all(|clock| clock.is_confirmed());
+            let id = context.world.next_id();
+            let write = Write { follows, begun_ms, is_confirmed, acknowledged_ms: None };
             self.writes.lock().insert(id, write);
             let key = context.kvs.register::<u64>(format!("{PREFIX}{id}")).with(context.options());
             let outcome = key.set(&id).await.map_err(|error| error.outcome());
@@ -87,7 +90,9 @@ impl Journal {
         let clocks = self.clocks.lock().clone();
         let unconfirmed = clocks.values().filter(|clock| !clock.is_confirmed());
         let Some(slowest_ms) = unconfirmed.map(|clock| clock.now_ms()).min() else { return };
-        for write in self.writes.lock().values_mut().filter(|it| it.acknowledged_ms.is_none()) {
+        let mut writes = self.writes.lock();
+        let pending = writes.values_mut().filter(|it| it.acknowledged_ms.is_none());
+        for write in pending.filter(|it| !it.is_confirmed) {
             write.begun_ms = write.begun_ms.map(|ms| ms.min(slowest_ms));
         }
     }
