@@ -129,6 +129,13 @@ fn a_write_is_shipped_if_all_clocks_go_back_during_a_restart() {
 
 #[test]
 #[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_rebuilt_node_waits_for_the_sockets_of_its_failed_start() {
+    let scenario = Scenario::new(30_322, Some(3)).with_shipping().with_bad_disk();
+    assert_eq!(run(scenario).violations, []);
+}
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_starting_node_rebuilds_again_if_its_new_store_is_damaged() {
     let scenario = Scenario::new(28_138, Some(3)).during(&[Move, Rebalance, Import]);
     assert_eq!(run(scenario.with_shipping().with_bad_disk()).violations, []);

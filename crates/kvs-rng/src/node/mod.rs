@@ -158,7 +158,7 @@ impl Node {
     /// that rejects the node.
     #[boxed]
     pub async fn start(store: &Store, config: NodeConfig) -> Result<Self, NodeError> {
-        let mut rebuilds = 0;
+        let (mut rebuilds, mut rebinds) = (0, 0);
         loop {
             match start::start(store, config.clone()).await {
                 Err(NodeError::Store(_) | NodeError::Entering(_) | NodeError::Consensus(_))
@@ -166,6 +166,13 @@ impl Node {
                         && disk::startup::rebuild(store).await? =>
                 {
                     rebuilds += 1;
+                }
+                // The aborted tasks of the failed attempt may still hold its sockets.
+                Err(NodeError::Transport(_) | NodeError::Membership(_))
+                    if rebuilds > 0 && rebinds < disk::startup::REBINDS_MAX =>
+                {
+                    rebinds += 1;
+                    sleep(disk::startup::REBIND_PAUSE).await;
                 }
                 started => return started,
             }

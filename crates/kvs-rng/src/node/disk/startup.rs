@@ -5,6 +5,7 @@
 //! are opened. Without an intact second copy, the node can't prove its votes, and refuses to start.
 
 use std::path::Path;
+use std::time::Duration;
 
 use kvs_core::internal::disk::{Loss, Spans, VitalCopy};
 use kvs_core::{RowKind, Store};
@@ -20,6 +21,10 @@ use crate::replica::Replica;
 
 /// How often one start may [`rebuild`] the store. A bad disk can damage the new store too.
 pub(in crate::node) const REBUILDS_MAX: usize = 5;
+/// How often one start may try again to bind its sockets after a rebuild.
+pub(in crate::node) const REBINDS_MAX: usize = 20;
+/// The pause before each of those attempts.
+pub(in crate::node) const REBIND_PAUSE: Duration = Duration::from_millis(250);
 
 /// Returns whether the ring keeps more than one copy of its data.
 pub(super) fn has_replicas(layout: &Layout) -> bool {
