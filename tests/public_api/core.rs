@@ -507,7 +507,7 @@ mod entity_operation {
     variants! { OperationError { Dba, Refused } }
     methods! { Output { bytes, encoded, new(String), take::<String> } }
     methods! { Refusal { decode::<kvs_collections::list::IndexError> } }
-    variants! { Since { FirstRelease, SecondRelease, Level2, Level3, Level4, .. } }
+    variants! { Since { FirstRelease, SecondRelease, Level2, Level3, Level4, Level5, .. } }
     methods! { Since { LATEST } }
     trait_items! { TypeError { TYPE } }
 }

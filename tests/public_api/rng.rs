@@ -119,7 +119,7 @@ mod layout {
         TooManyMembers, Member, ClusterName, VirtualNodes, Level, Hashing, Quorum, Decode, ..
     } }
     methods! { LayoutError { is_passing } }
-    methods! { Level { BASE, LATEST, OLDEST_SERVED, V2, V3, V4, number } }
+    methods! { Level { BASE, LATEST, OLDEST_SERVED, V2, V3, V4, V5, number } }
     fields! { Member { id, name, address, zone, weight } }
     methods! { Member { new(_, &str, _) } }
     methods! { Needed { are_met(_, fn(_) -> _), most } }

@@ -115,16 +115,20 @@ impl Command {
     }
 
     /// Returns whether a ring may refuse the command until its feature level is raised.
-    pub(crate) fn needs_latest_level(&self) -> bool {
-        self.clone().split_key().is_ok_and(|(command, _)| command.since() == Since::LATEST)
+    pub(crate) fn may_need_upgrade(&self) -> bool {
+        self.clone().split_key().is_ok_and(|(command, _)| command.since() >= Since::Level4)
     }
 
     /// Fails if the command needs a feature level that the ring hasn't reached. The owner calls this once it has locked the
     /// entity.
     pub(crate) fn check_level(&self, store: &dyn EntityStore, name: &[u8]) -> Result<()> {
         let supports = |since| store.cluster().supports(name, since);
+        if supports(Since::LATEST) {
+            return Ok(());
+        }
         // A write with an idempotency key needs the level of the command that it wraps.
-        if supports(Since::LATEST) || supports(self.clone().split_key()?.0.since()) {
+        let since = if self.has_key() { self.clone().split_key()?.0.since() } else { self.since() };
+        if supports(since) {
             return Ok(());
         }
         Err(crate::registry::needs_upgrade())

@@ -76,10 +76,10 @@ impl Failure {
         false
     }
 
-    /// Names the cause if a node of the previous release couldn't decode a command of the level `since`.
+    /// Names the cause if a node of an older release couldn't decode a command of the level `since`.
     pub(crate) fn explained(self, since: Since) -> Self {
         match self {
-            Self::Dba(DbaError::Decode { what: COMMAND, .. }) if since == Since::LATEST => {
+            Self::Dba(DbaError::Decode { what: COMMAND, .. }) if since >= Since::Level4 => {
                 needs_upgrade().into()
             }
             failure => failure,

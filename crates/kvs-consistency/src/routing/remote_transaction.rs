@@ -129,7 +129,7 @@ impl OpenTransaction for Remote {
                 Ok(answer)
             }
             // The step was not recorded, so the caller can still send an older command instead.
-            Err(error) if may_be_unsupported(&error) && command.needs_latest_level() => {
+            Err(error) if may_be_unsupported(&error) && command.may_need_upgrade() => {
                 Ok(Failure::from(error).into())
             }
             Err(error) => {

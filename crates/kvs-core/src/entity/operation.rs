@@ -212,11 +212,13 @@ pub enum Since {
     Level3,
     /// The command needs feature level 4.
     Level4,
+    /// The command needs feature level 5.
+    Level5,
 }
 
 impl Since {
     /// The newest feature level. A ring that supports it can run every command.
-    pub const LATEST: Self = Self::Level4;
+    pub const LATEST: Self = Self::Level5;
 }
 
 /// An optional command that type-independent code runs, mostly in the background.

@@ -34,10 +34,12 @@ impl Level {
     pub const V3: Self = Self(3);
     /// The level after [`V3`](Self::V3). `docs/internals/format.md` lists what it adds.
     pub const V4: Self = Self(4);
+    /// The level after [`V4`](Self::V4). `docs/internals/format.md` lists what it adds.
+    pub const V5: Self = Self(5);
     /// The lowest level at which a ring serves: the highest one of 0.1.1.
     pub const OLDEST_SERVED: Self = Self::V3;
     /// The highest level that this release supports. New rings start here.
-    pub const LATEST: Self = Self::V4;
+    pub const LATEST: Self = Self::V5;
 
     /// Returns the level as a number, starting at 1.
     pub fn number(self) -> u16 {

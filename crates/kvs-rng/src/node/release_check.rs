@@ -1,6 +1,6 @@
 //! Decides which releases may form a ring with this one.
 //!
-//! A ring mixes a release only with the one before it. A node that starts among older members could never serve, so it
+//! A ring mixes this release only with 0.1.1 and 0.1.2. A node that starts among older members could never serve, so it
 //! exits before it has written a row. The operator can then start the old binary again.
 
 use std::collections::BTreeSet;
@@ -18,10 +18,16 @@ use crate::transport::{self, PROTOCOL, PROTOCOL_MIN};
 
 /// How long a member has to answer. A member that takes longer counts as stopped.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// The protocol version of 0.1.2, the first release that supports level 4.
+const PROTOCOL_OF_LEVEL_4: u16 = 8;
 
 /// Returns the lowest protocol version that the handshake accepts under `layout`.
 pub(super) fn protocol_min(layout: &Layout) -> u16 {
-    if layout.level() > Level::OLDEST_SERVED { PROTOCOL } else { PROTOCOL_MIN }
+    match layout.level() {
+        level if level <= Level::OLDEST_SERVED => PROTOCOL_MIN,
+        Level::V4 => PROTOCOL_OF_LEVEL_4,
+        _ => PROTOCOL,
+    }
 }
 
 /// Fails if a reachable member of the stored `layout` is running a release that this one can't form a ring with.

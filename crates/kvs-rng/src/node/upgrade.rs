@@ -56,6 +56,8 @@ impl Node {
     /// Raises the ring's feature level to [`Level::LATEST`]. Call it after the last node was upgraded: from then on no node
     /// can be rolled back to an older release. Does nothing if the ring is at that level already.
     ///
+    /// If some members run an older release, the ring rises to the highest level that all members support.
+    ///
     /// ```
     /// use kvs_core::Store;
     /// use kvs_rng::layout::Level;
@@ -70,17 +72,21 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if a member is down or runs an older release; others if there is no consensus.
+    /// [`ProposeError::Refused`] if a member is down or supports no higher level; others if there is no consensus.
     #[boxed]
     pub async fn upgrade(&self) -> Result<Arc<Layout>, ProposeError> {
         let client = PeerClient::new(&self.transport, &self.membership);
         let mut layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
         for _ in 0..ATTEMPTS_MAX {
-            if layout.level() < Level::LATEST {
+            let mut target = Level::LATEST;
+            if layout.level() < target {
                 let others = layout.members().values().filter(|member| member.id != self.id);
-                try_join_all(others.map(|member| check_supports_latest(&client, member))).await?;
-                let upgraded =
-                    self.consensus.upgrade(layout.version(), Level::LATEST, CHANGE_TIMEOUT);
+                let current = layout.level();
+                let levels =
+                    try_join_all(others.map(|member| supported_level(&client, member, current)))
+                        .await?;
+                target = levels.into_iter().fold(target, Ord::min);
+                let upgraded = self.consensus.upgrade(layout.version(), target, CHANGE_TIMEOUT);
                 layout = match upgraded.await {
                     Err(ProposeError::Refused { layout: Some(newer), .. }) if newer != layout => {
                         newer
@@ -88,7 +94,7 @@ impl Node {
                     upgraded => upgraded?,
                 };
             }
-            if layout.level() == Level::LATEST {
+            if layout.level() >= target {
                 let _ = timeout(ENTER_MAX, self.layouts.reach(layout.version())).await;
                 return Ok(layout);
             }
@@ -143,10 +149,15 @@ impl Node {
     }
 }
 
-async fn check_supports_latest(client: &PeerClient, member: &Member) -> Result<(), ProposeError> {
+/// Returns the highest level that `member` supports, or fails unless that is above `current`.
+async fn supported_level(
+    client: &PeerClient,
+    member: &Member,
+    current: Level,
+) -> Result<Level, ProposeError> {
     let name = &member.name;
     match ask(client, member).await {
-        Ok(release) if release.level >= Level::LATEST => Ok(()),
+        Ok(release) if release.level > current => Ok(release.level),
         Ok(Release { level, .. }) => Err(refused(format!(
             "{name} runs a release that only supports feature level {level}: upgrade that node first"
         ))),

@@ -14,7 +14,7 @@ use crate::identity::{ClusterId, Incarnation, NodeId};
 use crate::scheduling::SchedulingDelay;
 
 /// The protocol version of this release.
-pub const PROTOCOL: u16 = 8;
+pub const PROTOCOL: u16 = 9;
 /// The protocol version of 0.1.1. A node refuses older peers.
 pub(crate) const PROTOCOL_MIN: u16 = 7;
 

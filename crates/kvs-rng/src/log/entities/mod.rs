@@ -460,8 +460,9 @@ impl capability::Snapshots for Entities {
 #[async_trait]
 impl capability::Cluster for Entities {
     fn supports(&self, _name: &[u8], since: Since) -> bool {
+        let level = if since == Since::Level4 { Level::V4 } else { Level::LATEST };
         // No command runs below level 3.
-        since <= Since::Level3 || self.driver.layouts.has_level(Level::LATEST)
+        since <= Since::Level3 || self.driver.layouts.has_level(level)
     }
 
     fn part_of(&self, name: &[u8]) -> Option<u32> {

@@ -1,4 +1,4 @@
-//! Boards before, during and after the upgrade to feature level 4.
+//! Boards before, during and after the upgrade from feature level 3.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
@@ -45,10 +45,10 @@ fn boards_work_in_a_mixed_ring_and_gain_features_with_the_level() {
 
     stop_and_install(&mut cluster, 2, THIS_RELEASE.as_ref());
     cluster.start_node(2);
-    until_contains("3; `kvs ring upgrade` raises it to 4", || cluster.run(&["ring", "status"]));
-    assert_contains(&cluster.run(&["ring", "upgrade"]), &["feature level 4"]);
+    until_contains("3; `kvs ring upgrade` raises it to 5", || cluster.run(&["ring", "status"]));
+    assert_contains(&cluster.run(&["ring", "upgrade"]), &["feature level 5"]);
     for node in cluster.nodes() {
-        node.wait_for_ring("the level stays", |ring| ring["level"] == 4);
+        node.wait_for_ring("the level stays", |ring| ring["level"] == 5);
     }
     wait_for_distinct_owners(&cluster);
     callers(&cluster.nodes()[..1]).for_each(assert_level_4_works);

@@ -8,7 +8,8 @@ use super::{THIS_RELEASE, stop_and_install};
 use crate::cluster::{Cluster, start_together};
 use crate::membership::assert_nothing_lost;
 use crate::node::Node;
-use crate::support::assert_contains;
+use crate::support::{assert_contains, assert_fails};
+use crate::until_contains;
 
 #[test]
 #[ignore = "`cargo xtask test --thorough` builds the release for it"]
@@ -33,10 +34,25 @@ fn upgrade_under_load(release: Release) {
             load.wait_for_progress(100);
             history.wait_for_progress();
         }
-        assert_contains(&cluster.run(&["ring", "upgrade"]), &["feature level 4"]);
+        assert_contains(&cluster.run(&["ring", "upgrade"]), &["feature level 5"]);
         cluster.join("n3");
         cluster.wait_for_rebalance();
     });
+}
+
+#[test]
+#[ignore = "`cargo xtask test --thorough` builds the releases for it"]
+fn a_mixed_ring_rises_to_the_level_that_all_members_support() {
+    let mut cluster = Cluster::start_program(&Fourth.binary(), 3, &["--buckets", "16"]);
+    let (old, new) = (&*Fifth.binary(), Path::new(THIS_RELEASE));
+    for (n, binary) in [(0, new), (1, new), (2, old)] {
+        stop_and_install(&mut cluster, n, binary);
+        cluster.start_node(n);
+    }
+    until_contains("raises it to 4", || cluster[0].run(&["ring", "status"]));
+    assert_contains(&cluster[0].run(&["ring", "upgrade"]), &["feature level 4"]);
+    let refusal = "n2 runs a release that only supports feature level 4";
+    assert_fails(&cluster[0].output(&["ring", "upgrade"]), refusal);
 }
 
 #[test]
@@ -80,7 +96,7 @@ fn the_first_node_raises_the_level_if_the_operator_has_not() {
 #[ignore = "`cargo xtask test --thorough` builds the release for it"]
 fn a_single_node_raises_its_level_automatically() {
     let mut node = Node::temporary(&[]);
-    for (binary, level) in [(Fourth.binary(), 3), (THIS_RELEASE.into(), 4)] {
+    for (binary, level) in [(Fourth.binary(), 3), (THIS_RELEASE.into(), 5)] {
         node.program = binary;
         node.start();
         node.wait_for_ring("the level differs", |ring| ring["level"] == level);

@@ -42,7 +42,10 @@ fn a_ring_of_the_fourth_release() {
 
 #[test]
 fn a_ring_of_the_fifth_release() {
-    upgrade(Fifth);
+    let cluster = upgrade(Fifth);
+    until_true("the level stays", || cluster.output(&["ring", "upgrade"]).status.success());
+    cluster[1].wait_for_ring("the level stays", |ring| ring["level"] == 5);
+    assert_has_data(&cluster[1], Fifth);
 }
 
 #[test]
