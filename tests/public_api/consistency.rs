@@ -22,7 +22,7 @@ mod root {
     variants! { Command {
         TypeOf, Feed, Sorted, Leaderboard, Register, Directory, Hold, At, Vacate, Watch, Together,
         Become, Names, Table, Several, Hash, Ledger, Whole, Lease, Count, Flush, Key, Board, ZSet,
-        Timeline, Stream, List, Set, Build, ..
+        Timeline, Stream, List, Set, Build, Replies, ..
     } }
     methods! { Command { from_bytes, is_query, to_bytes } }
     variants! { Condition { Always, IfAbsent, IfPresent } }

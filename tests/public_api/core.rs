@@ -170,7 +170,7 @@ mod engine_rocksdb {
 mod entity_capability {
     use kvs_core::entity::capability::{Catalog, ChangeLogs, Cluster, Snapshots, Transactions};
 
-    trait_items! { Catalog { names, count, survey, block_restores } }
+    trait_items! { Catalog { names, partitions, count, survey, block_restores } }
     trait_items! { ChangeLogs {
         log_of, logs, wait_for_locks, subscriber_cache, local_logs, open_timers,
     } }

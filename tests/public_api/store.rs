@@ -66,7 +66,7 @@ mod archive {
     fields! { Summary { taken_ms, rows, entities, records, file_bytes, has_users, records_ms, .. } }
     methods! { ArchiveError { outcome } }
     fields! { Progress { rows, total } }
-    fields! { RestoreReport { rows, users, unreadable, records_ms, .. } }
+    fields! { RestoreReport { rows, users, unreadable, records_ms, retry_warning, .. } }
     variants! { RestoredUsers { Kept, Loaded, Replaced, .. } }
     methods! { RestoredUsers { warning } }
 }

@@ -1,7 +1,8 @@
 //! What only the other crates of kvs use. It may change in any release.
 
 pub use crate::bulk::{Build, Fence, Sorted, Sorter};
-pub use crate::protocol::BuildCommand;
+pub use crate::keyspace::StoredReplies;
+pub use crate::protocol::{BuildCommand, ReplyCommand};
 pub use crate::registry::check_header;
 pub use crate::reply_cache::ReplyCache;
 pub use crate::routing::database::without_database_prefixes;

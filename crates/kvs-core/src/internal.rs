@@ -1,6 +1,6 @@
 //! What only the other crates of kvs use. It may change in any release.
 
-pub use crate::entity::names::IMPORT_PREFIX;
+pub use crate::entity::names::{IMPORT_PREFIX, partition_names};
 pub use crate::entity::ranks::{RankedRows, SortedRanking};
 pub use crate::entity::recent_builds::RecentBuilds;
 pub use crate::file::chunks::run_of_partition;
@@ -12,6 +12,11 @@ pub use crate::shards::Shards;
 /// The events of all keys, for notifications and client-side caches.
 pub mod key_events {
     pub use crate::key_events::*;
+}
+
+/// The stored replies that a restore or a move carries.
+pub mod replies {
+    pub use crate::entity::replies::*;
 }
 
 /// The limits and switches that the simulation sets.

@@ -66,10 +66,9 @@ pub(super) struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     users: Option<RestoredUsers>,
-    /// Present if a load may have brought revoked passwords back.
+    /// Present if a load may have brought revoked passwords back or couldn't restore the idempotency keys.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
-    warning: Option<&'static str>,
+    warning: Option<String>,
 }
 
 /// The running job and the job history of this process. Clones share the same state.
@@ -202,7 +201,7 @@ pub(super) async fn load(
         users.reload(kvs).await;
     }
     kvs.refresh_redis_ports().await;
-    report.users(restored.users);
+    report.loaded(restored.users, restored.retry_warning);
     Ok(())
 }
 
@@ -220,10 +219,12 @@ impl ProgressReporter {
         }
     }
 
-    pub(super) fn users(&self, users: Option<RestoredUsers>) {
+    fn loaded(&self, users: Option<RestoredUsers>, retry_warning: Option<&'static str>) {
+        let warnings: Vec<_> =
+            retry_warning.into_iter().chain(users.and_then(RestoredUsers::warning)).collect();
         if let Some(job) = self.jobs.list.lock().jobs.iter_mut().find(|job| job.id == self.id) {
             job.users = users;
-            job.warning = users.and_then(RestoredUsers::warning);
+            job.warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         }
     }
 }
@@ -233,6 +234,17 @@ mod tests {
     use std::future::pending;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_load_reports_all_of_its_warnings() {
+        let jobs = Jobs::new();
+        let id = jobs.start(JobKind::Load, None, |_| Box::pin(pending())).unwrap().id;
+        let (report, users) =
+            (ProgressReporter { jobs: jobs.clone(), id }, RestoredUsers::Replaced);
+        report.loaded(Some(users), Some("don't retry"));
+        let expected = format!("don't retry; {}", users.warning().unwrap());
+        assert_eq!(jobs.stop(id).unwrap().warning, Some(expected));
+    }
 
     #[tokio::test]
     async fn every_kind_of_job_can_be_stopped() {

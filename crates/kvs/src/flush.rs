@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use kvs_consistency::internal::StoredReplies;
 use kvs_consistency::{Command, Entities, Failure};
 use kvs_core::entity::{EntityName, Place};
 use kvs_core::{CallOptions, Database, DbaError, Iterate, Key, delete_all};
@@ -159,6 +160,11 @@ impl Kvs {
 
     /// Empties a bucket key by key, except for [`SPARED`].
     async fn remove_all_but_spared(&self, bucket: u32, options: &CallOptions) -> Result<()> {
+        if options.restore.is_some()
+            && let Some(replies) = StoredReplies::of(self.entities()).await?
+        {
+            replies.clear_bucket(bucket).await?;
+        }
         let (entities, mut next) = (self.entities().all_databases(), Some(Place::part(bucket)));
         while let Some(place) = next.filter(|place| place.part == bucket) {
             let page = entities.names_from(b"", place, NAMES).await?;

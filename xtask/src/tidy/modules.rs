@@ -231,7 +231,7 @@ pub(super) const COMMANDS: &[Layer] = &[
     module(
         "internal",
         "what only the other crates of kvs use",
-        &["protocol", "registry", "waves", "reply_cache", "routing", "bulk"],
+        &["protocol", "registry", "waves", "reply_cache", "routing", "bulk", "keyspace"],
     ),
 ];
 

@@ -11,7 +11,7 @@ use kvs_core::entity::{Rows, Scope};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, IdempotencyKey, Result};
 
-use crate::protocol::{BuildCommand, KeyCommand};
+use crate::protocol::{BuildCommand, KeyCommand, ReplyCommand};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 
@@ -65,6 +65,7 @@ impl Command {
             || matches!(
                 self.untyped(),
                 Self::Build(BuildCommand::Add { .. } | BuildCommand::Fence { .. })
+                    | Self::Replies(ReplyCommand::Add { .. } | ReplyCommand::MarkCopied { .. })
             )
     }
 

@@ -18,13 +18,14 @@ mod idempotent;
 pub(crate) mod key;
 mod parts;
 mod redact;
+mod replies;
 mod size;
 
 use std::sync::Arc;
 
-use kvs_core::entity::header;
 use kvs_core::entity::operation::{Access, Context, LifecycleStep, Since};
 use kvs_core::entity::typed::stamp;
+use kvs_core::entity::{Rows, header};
 use kvs_core::env::Env;
 use kvs_core::limits::at_most;
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Result};
@@ -32,7 +33,7 @@ use kvs_macros::boxed;
 use postcard::ser_flavors;
 
 use crate::limits::COMMAND_BYTES_MAX;
-use crate::protocol::{BuildCommand, KeyCommand, WholeCommand};
+use crate::protocol::{BuildCommand, KeyCommand, ReplyCommand, WholeCommand};
 use crate::registry::{Command, Failure, typed};
 use crate::reply::Answer;
 
@@ -71,9 +72,9 @@ impl Command {
         decode::decode(body)?.with_encoded_claim(claim)
     }
 
-    /// Returns whether an encoded command is [`Names`](Self::Names) or [`Count`](Self::Count), without validating it.
+    /// Returns whether an encoded command lists or counts names, without validating it.
     pub(crate) fn is_listing(bytes: &[u8]) -> bool {
-        matches!(bytes, [VERSION, 12 | 19, ..])
+        matches!(bytes, [VERSION, 12 | 19, ..] | [VERSION, 29, 0, ..])
     }
 
     /// Returns whether an encoded command is a [`Lease`](Self::Lease), without validating it.
@@ -99,6 +100,7 @@ impl Command {
             Self::Together(step) => write_unless(!step.is_last, Access::ReadSnapshot),
             Self::Several(batch) => write_unless(batch.is_query, Access::ReadSnapshot),
             Self::Whole(command) => write_unless(command.is_query(), Access::ReadSnapshot),
+            Self::Replies(command) => write_unless(command.is_query(), Access::ReadSnapshot),
             Self::Ledger(command) => write_unless(command.is_query(), Access::ReadRow),
             Self::Key(command) => write_unless(command.is_query(), Access::ReadRow),
             Self::Lease(command) => write_unless(command.is_query(), Access::ReadRow),
@@ -110,6 +112,7 @@ impl Command {
     fn since(&self) -> Since {
         match self {
             Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
+            Self::Replies(_) => Since::Level5,
             command => command.operation_since().unwrap_or(Since::FirstRelease),
         }
     }
@@ -147,6 +150,7 @@ impl Command {
                 | Self::Lease(_)
                 | Self::Count { .. }
                 | Self::Flush
+                | Self::Replies(ReplyCommand::Names { .. })
                 | Self::Build(BuildCommand::Fence { .. })
         )
     }
@@ -163,14 +167,16 @@ impl Command {
             && !matches!(self, Self::Key(KeyCommand::StoreReply { .. }))
     }
 
-    /// Returns whether the command only stages rows or deletes garbage.
+    /// Returns whether the command only stages rows, carries stored replies or deletes garbage.
     pub(crate) fn is_invisible(&self) -> bool {
         if let Self::Build(step) = self {
             return !step.is_visible();
         }
-        self.data_type()
-            .and_then(|it| (it.lifecycle)(LifecycleStep::Cleanup))
-            .is_some_and(|it| it == *self)
+        matches!(self, Self::Replies(_))
+            || self
+                .data_type()
+                .and_then(|it| (it.lifecycle)(LifecycleStep::Cleanup))
+                .is_some_and(|it| it == *self)
     }
 
     /// Validates the command's size and arguments. On a cluster this applies to every command, forwarded or not.
@@ -223,6 +229,7 @@ impl Command {
             Self::Ledger(command) => command.apply(rows, name).await?,
             Self::Build(command) => command.apply(context(rows)).await?,
             Self::Key(command) => Box::pin(command.apply(context(rows))).await?,
+            Self::Replies(command) => Box::pin(command.apply(Rows::new(rows, name), env)).await?,
             Self::Whole(command) => Box::pin(command.apply(context(rows))).await?,
             command => Answer::from_output(command.apply_operation(context(rows)).await?),
         })

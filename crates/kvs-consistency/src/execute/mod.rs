@@ -17,7 +17,7 @@ use tokio::task::coop::consume_budget;
 
 use crate::changelog;
 use crate::expiry_timers;
-use crate::protocol::BuildCommand;
+use crate::protocol::{BuildCommand, ReplyCommand};
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply, digest};
 use crate::timers;
@@ -302,6 +302,10 @@ async fn with_store(
         Command::Names { prefix, place, limit } => Answer::value(
             store.catalog().names(&prefix.0, &place, page_items(limit), options).await?,
         ),
+        Command::Replies(ReplyCommand::Names { ref prefix, ref place }) => {
+            command.check_level(store, &name)?;
+            Answer::value(Box::pin(ReplyCommand::list(store, &prefix.0, place, options)).await?)
+        }
         Command::Count { place } => {
             let (database, limit) = (Database::of(&name), page_items(PAGE_ITEMS_MAX));
             Answer::value(store.catalog().count(database, &place, limit, options).await?)

@@ -3,10 +3,12 @@
 use futures_util::TryStreamExt;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::header;
+use kvs_core::internal::replies;
 use kvs_core::internal::staging::Staged;
 use kvs_core::{BoxStream, DbaError, Outcome, Result, stream};
 use kvs_macros::boxed;
 
+use super::reply_loader::ReplyLoader;
 use crate::command::dump::FIRST_ROW;
 use crate::executor::{Entity, Executor, Paging};
 use crate::protocol::{EntityRows, WholeCommand};
@@ -61,7 +63,15 @@ impl Executor {
     /// Starts restoring rows from [`rows_of`](Self::rows_of) as the entity `name`, replacing any existing entity.
     pub fn load(&self, name: impl Into<Vec<u8>>) -> EntityLoader {
         let (entity, rows) = (self.entity(name), Vec::new());
-        EntityLoader { entity, header: None, rows, bytes: 0, load: None, is_complete: false }
+        EntityLoader {
+            entity,
+            header: None,
+            rows,
+            bytes: 0,
+            load: None,
+            is_complete: false,
+            replies: None,
+        }
     }
 
     /// Replaces the entity `name` with the [rows of](Self::rows_of) one of Redis' types. Readers see the old
@@ -139,9 +149,15 @@ pub struct EntityLoader {
     load: Option<u64>,
     /// Whether the header held the whole entity, so that any further row is garbage.
     is_complete: bool,
+    /// `None` if stored replies are skipped.
+    replies: Option<Box<ReplyLoader>>,
 }
 
 impl EntityLoader {
+    pub(super) fn with_replies(self, replies: Option<ReplyLoader>) -> Self {
+        Self { replies: replies.map(Box::new), ..self }
+    }
+
     /// Adds a row. The header must come first. Leftover rows without a header and stored replies are skipped.
     #[boxed]
     pub async fn add(&mut self, clustering: Vec<u8>, value: Vec<u8>) -> Result<()> {
@@ -150,6 +166,11 @@ impl EntityLoader {
             self.is_complete = layout.is_some_and(|it| it.is_header_only(&value));
             self.header = Some(Bytes(value));
             return Ok(());
+        }
+        if let Some(loader) = &mut self.replies
+            && replies::is_row(&clustering)
+        {
+            return loader.add(clustering, value).await;
         }
         if self.header.is_none()
             || self.is_complete
@@ -172,6 +193,7 @@ impl EntityLoader {
     /// Writes the remaining rows and the header, which makes the entity visible.
     #[boxed]
     pub async fn finish(mut self) -> Result<()> {
+        self.write_replies().await?;
         let Some(header) = self.header.take() else { return Ok(()) };
         let header = (Bytes(header::CLUSTERING.to_vec()), header);
         if self.bytes + header.1.0.len() > BYTES_AT_ONCE && !self.rows.is_empty() {
@@ -185,8 +207,17 @@ impl EntityLoader {
         self.write_part().await
     }
 
+    /// Must precede the other writes. Deleting the old replies later would delete the ids that make those writes safe to retry.
+    async fn write_replies(&mut self) -> Result<()> {
+        match &mut self.replies {
+            Some(loader) => loader.flush().await,
+            None => Ok(()),
+        }
+    }
+
     /// Writes the buffered rows. The first call deletes the existing entity.
     async fn write_part(&mut self) -> Result<()> {
+        self.write_replies().await?;
         let load = match self.load {
             Some(load) => load,
             None => self.begin().await?,

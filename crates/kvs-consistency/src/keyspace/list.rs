@@ -14,7 +14,7 @@ use crate::executor::Executor;
 use crate::registry::Command;
 
 /// The name that listing commands are addressed to. The entity need not exist.
-const ANY: &[u8] = b"names";
+pub(super) const ANY: &[u8] = b"names";
 /// The number of names per request.
 const PAGE: u32 = 1_024;
 /// The maximum number of buckets that are queried concurrently.
@@ -102,7 +102,9 @@ impl Executor {
 
 /// Streams the items of all pages of a listing. `fetch` returns the page at a cursor, and the next cursor. While buckets fit in
 /// one page, several are queried concurrently.
-fn walk<T, F>(fetch: impl Fn(Place) -> F + Send + Sync + 'static) -> BoxStream<'static, T>
+pub(super) fn walk<T, F>(
+    fetch: impl Fn(Place) -> F + Send + Sync + 'static,
+) -> BoxStream<'static, T>
 where
     T: Send + 'static,
     F: Future<Output = Result<(Vec<T>, Option<Place>)>> + Send + 'static,

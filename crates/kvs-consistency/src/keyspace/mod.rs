@@ -3,5 +3,8 @@
 mod compare;
 mod dump;
 mod list;
+mod replies;
+mod reply_loader;
 
 pub use dump::EntityLoader;
+pub use replies::StoredReplies;

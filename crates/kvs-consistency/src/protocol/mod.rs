@@ -6,6 +6,7 @@ mod changelog;
 mod dump;
 mod key;
 pub(crate) mod lease;
+mod replies;
 pub(crate) mod transaction;
 
 pub use batch::Several;
@@ -14,4 +15,5 @@ pub use changelog::{Follower, LedgerCommand, Mark, Marks};
 pub use dump::{EntityRows, WholeCommand};
 pub use key::KeyCommand;
 pub use lease::LeaseCommand;
+pub use replies::ReplyCommand;
 pub use transaction::{Together, Unchanged, Watched};

@@ -23,7 +23,8 @@ use kvs_core::entity::operation::{Context, LifecycleStep, Operation, Since};
 use kvs_core::entity::typed::{TypeCheck, ValueUse};
 
 use crate::protocol::{
-    BuildCommand, KeyCommand, LeaseCommand, LedgerCommand, Several, Together, WholeCommand,
+    BuildCommand, KeyCommand, LeaseCommand, LedgerCommand, ReplyCommand, Several, Together,
+    WholeCommand,
 };
 pub(crate) use board::{FeedItem, FeedPage};
 use dispatch::registry;
@@ -122,6 +123,8 @@ registry! {
     Set: kvs_collections::set::SetCommand { is_replaced_by_set: true },
     /// A step of building a large value beside the old one.
     Build(BuildCommand),
+    /// Lists, dumps or restores stored replies.
+    Replies(ReplyCommand),
 }
 
 /// Returns the name of every data type, as stored in entity headers.

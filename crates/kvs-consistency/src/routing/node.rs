@@ -19,6 +19,7 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use futures_util::stream::{BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
+use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
 use kvs_core::internal::staging::FenceWait;
@@ -34,10 +35,11 @@ use super::throttle::ReadThrottle;
 use crate::execute;
 use crate::gc;
 use crate::outbox::Courier;
+use crate::protocol::ReplyCommand;
 use crate::protocol::batch::{BYTES_MAX, COMMANDS_MAX, CONCURRENCY, Several};
 use crate::protocol::lease::LeaseCommand;
 use crate::protocol::transaction::Unchanged;
-use crate::registry::{Command, Failure};
+use crate::registry::{Command, Failure, needs_upgrade};
 use crate::reply::Answer;
 use crate::transaction::{self, OpenTransaction};
 use crate::waves::in_waves;
@@ -238,14 +240,14 @@ impl NodeEntities {
         &self,
         prefix: Bytes,
         place: Place,
-        limit: u32,
+        listing: impl FnOnce(Bytes, Place) -> Command + Send,
         options: &CallOptions,
     ) -> Result<Answer> {
         let Some((part, name)) = self.store.cluster().part(place.part).await? else {
             return Ok(Answer::value(Names::default()));
         };
         let place = if part == place.part { place } else { Place::part(part) };
-        let command = Command::Names { prefix, place, limit };
+        let command = listing(prefix, place);
         let answer = self.forward(&name.into(), command, options, false).await?;
         Ok(match answer.take::<Names>() {
             Ok(mut names) => {
@@ -377,7 +379,16 @@ impl Entities for NodeEntities {
                 return Box::pin(self.list_database(name, command, options)).await;
             }
             Command::Names { prefix, place, limit } => {
-                return Box::pin(self.names(prefix, place, limit, options)).await;
+                let listing = move |prefix, place| Command::Names { prefix, place, limit };
+                return Box::pin(self.names(prefix, place, listing, options)).await;
+            }
+            Command::Replies(_) if !self.store.cluster().supports(name, Since::Level5) => {
+                return Err(needs_upgrade());
+            }
+            Command::Replies(ReplyCommand::Names { prefix, place }) => {
+                let listing =
+                    |prefix, place| Command::Replies(ReplyCommand::Names { prefix, place });
+                return Box::pin(self.names(prefix, place, listing, options)).await;
             }
             Command::Count { place } => return Box::pin(self.count(place, options)).await,
             Command::Lease(command) => return Box::pin(self.lease(name, command, options)).await,

@@ -41,7 +41,7 @@ pub(super) const PREFIX: u8 = 0x00;
 /// [idempotency keys](super::idempotency) start there.
 pub(super) const END: u8 = 0xFF;
 /// The key of the summary row, which sorts before all results.
-const SUMMARY: [u8; 1] = [PREFIX];
+pub(super) const SUMMARY: [u8; 1] = [PREFIX];
 
 type Id = [u8; 16];
 
@@ -182,10 +182,17 @@ pub async fn record(
     if writes.is_empty() || writes.makes_room() {
         *writes = std::mem::take(writes).making_room();
     }
-    let mut summary = summary(dba, name).await?;
+    // A command that restores results writes the summary too. It evicts nothing, because `dba` lacks its writes.
+    let written = writes.ops().iter().rfind(|op| *op.clustering() == SUMMARY);
+    let written = written.map(|op| decode(op.value())).transpose()?;
+    let may_evict = written.is_none();
+    let mut summary = match written {
+        Some(written) => written,
+        None => summary(dba, name).await?,
+    };
     summary.kept += 1;
     let spare = summary.kept.saturating_sub(RESULTS_KEPT as u64).min(DROPPED_MAX as u64) as usize;
-    if spare > 0 {
+    if may_evict && spare > 0 {
         // An id below the floor is in the gap, so the results above the floor came from clocks that were ahead. Evict
         // those first.
         let floor = summary.floor.filter(|floor| id.as_bytes() < floor);
@@ -212,12 +219,7 @@ pub async fn record(
             writes.push(Op::Delete { clustering: clustering(CommandId::from_bytes(old)) });
         }
     }
-    let value = match summary.0 {
-        // Most entities never have a gap, and keep the older format.
-        Summary { kept, floor, gap: None } => SummaryV1 { kept, floor }.to_bytes()?,
-        _ => summary.to_bytes()?,
-    };
-    writes.push(Op::Put { clustering: SUMMARY.to_vec(), value });
+    writes.push(Op::Put { clustering: SUMMARY.to_vec(), value: encode(&summary)? });
     writes.push(Op::Put { clustering: clustering(id), value: result });
     Ok(())
 }
@@ -250,8 +252,56 @@ async fn first_after(dba: &dyn Dba, name: &[u8], after: &[u8], limit: usize) -> 
 }
 
 async fn summary(dba: &dyn Dba, name: &[u8]) -> Result<Versioned<Summary>> {
-    match dba.get(&Key::new(name, SUMMARY)).await? {
-        Some(bytes) => Versioned::from_bytes(&bytes),
+    decode(dba.get(&Key::new(name, SUMMARY)).await?.as_deref())
+}
+
+fn decode(summary: Option<&[u8]>) -> Result<Versioned<Summary>> {
+    match summary {
+        Some(bytes) => Versioned::from_bytes(bytes),
         None => Ok(Versioned::default()),
     }
+}
+
+fn encode(summary: &Versioned<Summary>) -> Result<Vec<u8>> {
+    match summary.0 {
+        // Most entities never have a gap, and keep the older format.
+        Summary { kept, floor, gap: None } => SummaryV1 { kept, floor }.to_bytes(),
+        _ => summary.to_bytes(),
+    }
+}
+
+/// Returns the id in the key of a result's row.
+pub(super) fn id_in(clustering: &[u8]) -> Option<CommandId> {
+    let id: Id = clustering.strip_prefix(&[PREFIX])?.try_into().ok()?;
+    (!id.starts_with(&[END])).then(|| CommandId::from_bytes(id))
+}
+
+/// Returns the encoded `summary` after the eviction of the `oldest` result.
+pub(super) fn after_eviction(summary: &[u8], oldest: CommandId) -> Result<Vec<u8>> {
+    let mut summary = decode(Some(summary))?;
+    summary.dropped(*oldest.as_bytes());
+    summary.kept = summary.kept.saturating_sub(1);
+    encode(&summary)
+}
+
+/// Returns whether an encoded summary counts no results.
+pub(super) fn is_empty(summary: &[u8]) -> bool {
+    decode(Some(summary)).is_ok_and(|summary| summary.kept == 0)
+}
+
+/// Returns the encoded summary of `name` after it has received `added` results, and perhaps the summary, of an `other` history.
+pub(super) async fn merged(
+    dba: &dyn Dba,
+    name: &[u8],
+    other: Option<&[u8]>,
+    added: u64,
+) -> Result<Vec<u8>> {
+    let (mut merged, other) = (summary(dba, name).await?, decode(other)?);
+    merged.kept += added;
+    if other.floor > merged.floor {
+        // A gap must not include an id that this history has evicted.
+        merged.gap = other.gap.map(|(from, to)| (from.max(merged.floor.unwrap_or(from)), to));
+        merged.floor = other.floor;
+    }
+    encode(&merged)
 }

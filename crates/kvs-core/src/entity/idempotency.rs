@@ -5,12 +5,12 @@
 //! for a whole window of time, however many others follow, and only the garbage collector deletes it.
 //!
 //! The rows are written in the same batch as the command's own. They sort at the end of the command results, and share their
-//! treatment: they outlast the entity's deletion, and are neither copied nor dumped.
+//! treatment: they outlast the entity's deletion, and stay with the name after a copy or a rename.
 //!
 //! | clustering key | value |
 //! |---|---|
 //! | `00 FF 01`, hash of the key | `01`, expiry time, digest of the request, reply |
-//! | `00 FF 02`, expiry time, hash of the key | empty |
+//! | `00 FF 02`, expiry time, hash of the key | empty, or the database that a move has copied the replies to |
 //!
 //! [`store`] and [`reclaim`] expect the caller to hold the entity's lock.
 //!
@@ -47,7 +47,7 @@ pub const REPLY_BYTES_MAX: usize = BATCH_BYTES_MAX - (1 << 20);
 /// The key prefix of the replies.
 const REPLIES: [u8; 3] = [history::PREFIX, history::END, 0x01];
 /// The key prefix of the index that orders the replies by expiry time.
-const EXPIRIES: [u8; 3] = [history::PREFIX, history::END, 0x02];
+pub(super) const EXPIRIES: [u8; 3] = [history::PREFIX, history::END, 0x02];
 /// The first byte of a reply's row.
 const VERSION: u8 = 0x01;
 /// The number of replies that one [`reclaim`] deletes.
@@ -115,6 +115,20 @@ pub async fn reclaim(rows: &Rows, now_ms: u64) -> Result<bool> {
 /// Returns whether `clustering` is the key of a reply's row.
 pub(super) fn is_reply(clustering: &[u8]) -> bool {
     clustering.starts_with(&REPLIES)
+}
+
+/// Returns the encoded expiry time in a reply's row or in an index entry.
+pub(super) fn expiry_of(clustering: &[u8], value: &[u8]) -> Option<[u8; 8]> {
+    let rest = match is_reply(clustering) {
+        true => value.strip_prefix(&[VERSION]),
+        false => clustering.strip_prefix(&EXPIRIES),
+    };
+    rest?.first_chunk().copied()
+}
+
+/// Returns the key of the index entry for a reply's row, or `None` for any other row.
+pub(super) fn index_key_of(clustering: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+    Some(expiry_key(expiry_of(clustering, value)?, clustering.strip_prefix(&REPLIES)?))
 }
 
 /// Reads the encoded expiry time and the reply that are stored for `request`.

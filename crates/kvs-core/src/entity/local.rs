@@ -14,6 +14,7 @@ use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use super::RecentBuilds;
 use super::cached_rows::CachedRows;
 use super::changelog::SubscriberCache;
+use super::names::partition_names;
 use super::{
     Begun, EntityStore, KeyCount, Names, Place, Survey, Turn, capability, changelog, history,
 };
@@ -246,6 +247,20 @@ impl capability::Catalog for LocalEntities {
         }
         let heads = self.rows.heads(prefix, &place.after, limit).await?;
         Names::of(&heads, 0, 0, self.clock.now_ms())
+    }
+
+    async fn partitions(
+        &self,
+        prefix: &[u8],
+        place: &Place,
+        limit: usize,
+        _: &CallOptions,
+    ) -> Result<Names> {
+        if place.part > 0 {
+            return Ok(Names::default());
+        }
+        let heads = self.rows.heads(prefix, &place.after, limit).await?;
+        partition_names(&heads, 0, 0, self.clock.now_ms())
     }
 
     async fn count(

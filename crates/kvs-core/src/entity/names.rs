@@ -98,6 +98,18 @@ impl Names {
     }
 }
 
+/// Like [`Names::of`], but also has the names of deleted and expired entities that have left rows. Their type is empty.
+pub fn partition_names(heads: &Heads, prefix_len: usize, part: u32, now_ms: u64) -> Result<Names> {
+    let mut page = Names::of(heads, prefix_len, part, now_ms)?;
+    for key in heads.rows.iter().map(|row| &row.key).chain(&heads.headless) {
+        page.names.push(EntityName { name: name(key, prefix_len)?, kind: String::new() });
+    }
+    // The sort is stable, so a live entity keeps its type.
+    page.names.sort_by(|a, b| a.name.cmp(&b.name));
+    page.names.dedup_by(|a, b| a.name == b.name);
+    Ok(page)
+}
+
 /// The number of entities on one page of [`Names`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

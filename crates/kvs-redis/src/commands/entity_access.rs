@@ -159,6 +159,8 @@ fn check_part(
     let right = if part.is_query() { Right::Read } else { Right::Write };
     match part {
         Command::Names { .. } | Command::Flush | Command::Ledger(_) => user.check_admin()?,
+        // A name has the replies of all users.
+        Command::Replies(_) => user.check_admin()?,
         Command::Count { .. } => return Ok(user.check_all_keys(Right::Read, database)?),
         Command::Timeline(TimelineCommand::Follow { feeds }) => {
             feeds.iter().try_for_each(|feed| check_key(user, Right::Read, database, &feed.0))?;

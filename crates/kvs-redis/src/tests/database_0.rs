@@ -86,6 +86,27 @@ async fn only_a_key_with_two_different_values_is_set_aside() {
     ring.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retry_counts_once_during_and_after_a_move() {
+    let order = |key: &str| format!("MULTI; INCR {key}; EXEC ID order");
+    let mut ring = Ring::start::<1>().await;
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    for key in ["early", "early/deleted", "late", "late/deleted"] {
+        raw.prepare(&order(key)).await;
+    }
+    raw.prepare("DEL early/deleted; DEL late/deleted").await;
+    let retry = async |raw: &mut Raw, key: &str| {
+        raw.prepare(&order(key)).await;
+        raw.prepare(&order(&format!("{key}/deleted"))).await;
+        let found = raw.run(&format!("GET {key}; EXISTS {key}/deleted")).await;
+        assert_eq!(found, "$1\r\n1\r\n:0\r\n", "{key}");
+    };
+    retry(&mut start_slow_move(&mut ring).await, "early").await;
+    let (_listening, mut raw) = finish_move(&ring).await;
+    retry(&mut raw, "late").await;
+    ring.stop().await;
+}
+
 /// Replies as a node does that hasn't heard of an upgrade yet, and so doesn't read the settings.
 struct Outdated;
 

@@ -6,6 +6,7 @@
 use std::future::ready;
 
 use futures_util::TryStreamExt;
+use kvs_consistency::internal::StoredReplies;
 use kvs_core::entity::{EntityName, LocalEntities};
 use kvs_core::{BoxStream, CallOptions, Database, Dba, DbaError, Iterate, Key, RowKind, Store};
 
@@ -24,6 +25,7 @@ impl Kvs {
         entities: &LocalEntities,
         selection: &Selection,
     ) -> Result<()> {
+        self.clear_replies(selection).await?;
         for directory in self.index_directories(selection).await? {
             self.drop_index_directory(&directory).await?;
         }
@@ -53,6 +55,7 @@ impl Kvs {
     ) -> Result<()> {
         use kvs_core::{RecordPlace, stream};
 
+        self.clear_replies(selection).await?;
         for directory in self.index_directories(selection).await? {
             lock.drop_index(directory).await?;
         }
@@ -71,6 +74,22 @@ impl Kvs {
         });
         self.delete_records(records, |key| !crate::internal::is_script(key)).await?;
         Ok(lock.flush().await?)
+    }
+
+    /// Deletes the stored replies of a partial restore. This comes first, so that the deletions of the keys keep their command ids.
+    #[kvs_macros::boxed]
+    async fn clear_replies(&self, selection: &Selection) -> Result<()> {
+        let Some(prefix) = selection.prefix() else { return Ok(()) };
+        let Some(replies) = StoredReplies::of(self.entities()).await? else { return Ok(()) };
+        let (names, replies) = (replies.names(selection.database.qualify(prefix)), &replies);
+        let clear = |(_, found): (u32, EntityName)| async move {
+            if selection.has_entity(&found.name) {
+                replies.clear(&found.name).await
+            } else {
+                Ok(())
+            }
+        };
+        Ok(names.try_for_each_concurrent(AT_ONCE, clear).await?)
     }
 
     /// Deletes the entities and records of a partial restore, whose names all start with `prefix`.

@@ -1,5 +1,6 @@
 //! Converts between a cluster's data and the rows of an embedded store, which archives contain.
 
+use std::future::ready;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,11 +9,13 @@ use futures_util::future::{BoxFuture, Either, select};
 use futures_util::stream::{FuturesUnordered, iter};
 use futures_util::{StreamExt, TryStreamExt};
 use kvs_consistency::EntityLoader;
+use kvs_consistency::internal::StoredReplies;
 use kvs_core::entity::{EntityName, Names, Place};
 use kvs_core::env::uncancelled;
 use kvs_core::file::Files;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
+use kvs_core::internal::replies::evict_if_old;
 use kvs_core::{
     BoxStream, CallOptions, Dba, DbaError, Key, RecordPage, RecordPlace, RecordRow, Result,
     RowKind, StoredRow, stream,
@@ -20,6 +23,7 @@ use kvs_core::{
 use kvs_macros::boxed;
 
 use super::directories;
+use super::live_rows::is_reply;
 use super::plan::Row;
 use crate::chunks::{self, Chunks};
 use crate::kvs::{Kvs, Mode};
@@ -61,7 +65,11 @@ impl Kvs {
 
     /// Reads a cluster without a snapshot: first each entity, consistently but at its own time, then the records. If
     /// writes continue (`is_online`), file chunks are read with their directory instead of with the records.
-    pub(super) fn rows_of_cluster(&self, is_online: bool) -> BoxStream<'static, BucketRows> {
+    pub(super) fn rows_of_cluster(
+        &self,
+        is_online: bool,
+        replies: Option<StoredReplies>,
+    ) -> BoxStream<'static, BucketRows> {
         let this = self.clone();
         let records = stream::pages(RecordPlace::default(), move |place| {
             let this = this.clone();
@@ -73,10 +81,19 @@ impl Kvs {
                 Ok((vec![(bucket, rows)], page.next))
             })
         });
-        Box::pin(self.rows_of_entities(is_online).chain(records))
+        let deleted = iter(replies.clone().map(replies_of_deleted)).flatten();
+        let (entities, now_ms) = (self.rows_of_entities(is_online, replies), self.now_ms());
+        let entities = entities
+            .chain(deleted)
+            .map_ok(move |(bucket, rows)| (bucket, without_old_results(rows, now_ms)));
+        Box::pin(entities.chain(records))
     }
 
-    fn rows_of_entities(&self, is_online: bool) -> BoxStream<'static, BucketRows> {
+    fn rows_of_entities(
+        &self,
+        is_online: bool,
+        replies: Option<StoredReplies>,
+    ) -> BoxStream<'static, BucketRows> {
         let entities = self.entities().all_databases();
         let names: BoxStream<'static, (u32, EntityName)> =
             stream::pages(Place::default(), move |place| {
@@ -90,44 +107,50 @@ impl Kvs {
         let entities = self.entities().all_databases();
         let begun = names.map_ok(move |(bucket, found)| {
             let mut pages = entities.rows_of(found.name.clone());
+            let replies = replies.clone();
             // This holds the entity's lock, so it must continue while another entity is being written out.
             uncancelled(async move {
+                let replies = begin_replies(replies, found.name.clone()).await?;
                 let first = match pages.try_next().await {
                     // An empty header makes the writer name the key, and leave it out.
                     Err(DbaError::Decode { .. }) => {
-                        return Ok((bucket, found, Some(vec![Row::default()])));
+                        return Ok((bucket, found, Some(vec![Row::default()]), replies));
                     }
                     first => first?,
                 };
                 let is_single_page = pages.try_next().await?.is_none();
-                Ok((bucket, found, first.filter(|_| is_single_page)))
+                Ok((bucket, found, first.filter(|_| is_single_page), replies))
             })
         });
         let this = self.clone();
-        let rows = begun.try_buffered(READ_AT_ONCE).map_ok(move |(bucket, found, whole)| {
-            let EntityName { name, kind } = found;
-            let pages: BoxStream<'static, Vec<StoredRow>> = if is_online && kind == Files::TYPE {
-                directories::with_chunks(this.clone(), name)
-            } else {
-                // A large entity is read only now, because its owner keeps an unread snapshot for just a minute.
-                let pages = match whole {
-                    Some(rows) => Box::pin(iter([Ok(rows)])),
-                    None => this.entities().rows_of(name.clone()),
+        let rows =
+            begun.try_buffered(READ_AT_ONCE).map_ok(move |(bucket, found, whole, replies)| {
+                let EntityName { name, kind } = found;
+                let pages: BoxStream<'static, Vec<StoredRow>> = if is_online && kind == Files::TYPE
+                {
+                    directories::with_chunks(this.clone(), name)
+                } else {
+                    // A large entity is read only now, because its owner keeps an unread snapshot for just a minute.
+                    let pages = match whole {
+                        Some(rows) => Box::pin(iter([Ok(rows)])),
+                        None => this.entities().rows_of(name.clone()),
+                    };
+                    Box::pin(pages.map_ok(move |rows| {
+                        rows.into_iter().map(|row| stored_entity(&name, row)).collect()
+                    }))
                 };
-                Box::pin(pages.map_ok(move |rows| {
-                    rows.into_iter().map(|row| stored_entity(&name, row)).collect()
-                }))
-            };
-            pages.map_ok(move |rows| (bucket, rows))
-        });
+                pages.chain(replies).map_ok(move |rows| (bucket, rows))
+            });
         Box::pin(rows.try_flatten())
     }
 
     /// Loads rows into a cluster, and returns their number. Records become new writes, and entities replace those with
-    /// the same names.
+    /// the same names. So do their stored `replies`, unless the caller has deleted the existing ones (`is_cleared`).
     pub(super) async fn load_into_cluster(
         &self,
         mut pages: BoxStream<'static, Vec<StoredRow>>,
+        replies: Option<StoredReplies>,
+        is_cleared: bool,
     ) -> Result<u64> {
         let (records, mut in_flight, mut count) = (self.records(), InFlight::default(), 0);
         let files: Arc<dyn Dba> = Arc::new(Chunks(records.clone()));
@@ -146,7 +169,12 @@ impl Kvs {
                 let rows = match kind {
                     RowKind::Entity => {
                         if entity.as_ref().is_none_or(|(name, _)| *name != key.partition()) {
-                            let loader = self.entities().load(key.partition());
+                            // Without a header in the archive, an existing entity stays, and needs its replies.
+                            let replaces = !is_cleared && key.clustering().is_empty();
+                            let loader = match &replies {
+                                Some(replies) => replies.load(key.partition(), replaces),
+                                None => self.entities().load(key.partition()),
+                            };
                             let before = entity.replace((key.partition().to_vec(), loader));
                             finish(before, &mut in_flight).await?;
                         }
@@ -172,6 +200,49 @@ impl Kvs {
         while in_flight.finish_one().await? {}
         Ok(count)
     }
+}
+
+/// Reads the first page of the stored replies of `name`, and returns a stream of all pages.
+async fn begin_replies(
+    replies: Option<StoredReplies>,
+    name: Vec<u8>,
+) -> Result<BoxStream<'static, Vec<StoredRow>>> {
+    let Some(replies) = replies else { return Ok(futures_util::stream::empty().boxed()) };
+    let mut pages = replies.rows_of(name.clone()).fuse();
+    let first = pages.try_next().await?;
+    let stored = move |rows: Vec<Row>| -> Vec<StoredRow> {
+        rows.into_iter().map(|row| stored_entity(&name, row)).collect()
+    };
+    Ok(iter(first.map(Ok)).chain(pages).map_ok(stored).boxed())
+}
+
+/// Reads the stored replies of deleted and expired entities.
+fn replies_of_deleted(replies: StoredReplies) -> BoxStream<'static, BucketRows> {
+    let names = replies.names(Vec::new()).try_filter(|(_, found)| ready(found.kind.is_empty()));
+    let begun = names.map_ok(move |(bucket, found)| {
+        let begun = begin_replies(Some(replies.clone()), found.name);
+        uncancelled(async move { Ok::<_, DbaError>((bucket, begun.await?)) })
+    });
+    let rows = begun
+        .try_buffered(READ_AT_ONCE)
+        .map_ok(|(bucket, pages)| pages.map_ok(move |rows| (bucket, rows)));
+    Box::pin(rows.try_flatten())
+}
+
+/// Evicts the old command results that directly follow their summary. A counter may have a thousand of them.
+pub(super) fn without_old_results(mut rows: Vec<StoredRow>, now_ms: u64) -> Vec<StoredRow> {
+    let evict = |row: &StoredRow, summary: &mut StoredRow| {
+        let length = stored_key::partition_length(&summary.key)?;
+        if !is_reply(&row.key) || row.key.get(..=length)? != summary.key.as_slice() {
+            return None;
+        }
+        let before = Envelope::decode(&summary.value).ok()?.payload;
+        let after = evict_if_old(before, row.key.get(length..)?, now_ms)?;
+        summary.value = Envelope::new(&after).encode();
+        Some(())
+    };
+    rows.dedup_by(|row, previous| evict(row, previous).is_some());
+    rows
 }
 
 /// The writes in flight.
@@ -279,6 +350,27 @@ mod tests {
     use tokio::sync::Semaphore;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_command_whose_old_result_is_left_out_is_refused() {
+        use kvs_core::entity::history;
+        use kvs_core::env::Env;
+        use kvs_core::{Batch, CommandId, Snapshot, Store};
+
+        let (store, now_ms) = (Store::memory(), 3_600_000);
+        let rows = store.rows(RowKind::Entity);
+        let [old, recent] = [1, now_ms].map(|ms| CommandId::new(&Env::manual(ms, 7).0));
+        for id in [old, recent] {
+            let mut writes = Batch::new();
+            history::record(&rows, b"n", id, vec![1], &mut writes).await.unwrap();
+            rows.write(b"n", writes).await.unwrap();
+        }
+        let saved = without_old_results(store.save().try_concat().await.unwrap(), now_ms);
+        store.load(Box::pin(iter([Ok(saved)]))).await.unwrap();
+        assert_eq!(history::find(&rows, b"n", recent).await.unwrap(), Some(vec![1]));
+        let refused = history::find(&rows, b"n", old).await;
+        assert!(matches!(refused, Err(DbaError::CommandForgotten { .. })));
+    }
 
     #[tokio::test]
     async fn writes_progress_while_another_future_waits_for_them() {

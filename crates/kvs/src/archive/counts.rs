@@ -4,8 +4,11 @@ use std::fmt;
 
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
+use kvs_core::internal::replies::is_empty_history;
 use kvs_core::{Database, Result, RowKind, StoredRow};
 use serde::{Deserialize, Serialize};
+
+use super::live_rows::is_reply;
 
 /// The contents of a group of rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +39,18 @@ pub(super) struct Counter {
 }
 
 impl Counter {
+    /// Returns whether the next row is the empty command history of a deleted entity. A store keeps a history indefinitely, so an
+    /// archive with those rows would grow with every name that ever existed.
+    pub(super) fn is_leftover_history(&self, row: &StoredRow) -> Result<bool> {
+        if !is_reply(&row.key) {
+            return Ok(false);
+        }
+        let (_, key) = stored_key::decode(&row.key)?;
+        // A header would have come first.
+        Ok(self.last.as_deref() != Some(key.partition())
+            && is_empty_history(key.clustering(), Envelope::decode(&row.value)?.payload))
+    }
+
     /// Counts a row.
     ///
     /// # Errors

@@ -6,9 +6,11 @@ use kvs_core::entity::changelog;
 use kvs_core::env::Clock;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
+use kvs_core::internal::replies;
 use kvs_core::{BoxStream, Result, RowKind, StoredRow, stream};
 
-/// Filters `pages` to their live rows. Drops all rows of an expired entity, and leftover rows that have no header.
+/// Filters `pages` to their live rows. Drops all rows of an expired entity, and leftover rows that have no header, except
+/// for their stored replies.
 pub(super) fn live(
     pages: BoxStream<'static, Vec<StoredRow>>,
     clock: Arc<dyn Clock>,
@@ -21,7 +23,7 @@ pub(super) fn live(
             };
             let mut live = Vec::with_capacity(page.len());
             for row in page {
-                if rows.accepts(&row)? {
+                if rows.accepts_with_replies(&row)? {
                     live.push(row);
                 }
             }
@@ -33,13 +35,25 @@ pub(super) fn live(
 /// A filter that rejects expired rows, entity rows without a live header, and change logs.
 pub(super) struct LiveRows {
     clock: Arc<dyn Clock>,
+    /// The time for all stored replies, so that none is separated from its index entry.
+    started_ms: u64,
     /// The stored key of the last header, unless it has expired. It is the prefix of that entity's other keys.
     entity: Option<Vec<u8>>,
 }
 
 impl LiveRows {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, entity: None }
+        Self { started_ms: clock.agreed_ms(), clock, entity: None }
+    }
+
+    /// Like [`accepts`](Self::accepts), but a stored reply is live until its own expiry, with or without its entity.
+    pub(super) fn accepts_with_replies(&mut self, row: &StoredRow) -> Result<bool> {
+        if !is_reply(&row.key) {
+            return self.accepts(row);
+        }
+        let (key, value) = (stored_key::decode(&row.key)?.1, Envelope::decode(&row.value)?.payload);
+        Ok(replies::are_carried(key.partition())
+            && !replies::is_expired(key.clustering(), value, self.started_ms))
     }
 
     /// Returns whether a row is live. An entity's header must come before its other rows.
@@ -61,8 +75,8 @@ impl LiveRows {
     }
 }
 
-/// Returns whether a stored key is that of a command's result, which the backup of a cluster leaves out.
-pub(super) fn is_result(key: &[u8]) -> bool {
+/// Returns whether a stored key is that of a stored reply.
+pub(super) fn is_reply(key: &[u8]) -> bool {
     key.first() == Some(&(RowKind::Entity as u8))
         && stored_key::partition_length(key).is_some_and(|length| key.get(length) == Some(&0))
 }

@@ -10,6 +10,8 @@ pub(super) const NAME: &str = "manifest.json";
 pub(super) const TAKEN: &str = "taken_ms=";
 /// What follows in a replayed archive, before the time of its records.
 pub(super) const RECORDS_TAKEN: &str = " records_ms=";
+/// The zip comment of the first part, if the archive has the stored replies.
+pub(super) const HAS_REPLIES: &str = "replies";
 /// The manifest size that is always allowed, in bytes: enough for about half a million parts.
 const BYTES_MAX: u64 = 64 << 20;
 /// A larger archive may have a manifest of up to 1/16 of its size. A part takes 150 bytes in the manifest, and
@@ -91,6 +93,11 @@ impl Manifest {
 
     pub(super) fn is_base(&self) -> bool {
         self.version == VERSION_OF_BASE
+    }
+
+    /// Returns whether an archive of this kind has the stored replies even without [`HAS_REPLIES`]: a base, or an embedded store's.
+    pub(super) fn implies_replies(&self) -> bool {
+        self.is_base() || self.version > 1 && self.groups.iter().all(|it| it.bucket.is_none())
     }
 
     /// Parses a manifest of any known version. The error names an unknown version or format.

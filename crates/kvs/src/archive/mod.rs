@@ -34,6 +34,7 @@ mod protocol;
 mod read;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod read_only;
+mod replies;
 mod restore;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod restore_writer;
@@ -241,26 +242,31 @@ impl Kvs {
     #[cfg(any(feature = "cluster", feature = "client"))]
     async fn write_cluster(
         &self,
-        writer: Box<ArchiveWriter>,
+        mut writer: Box<ArchiveWriter>,
         path: &Path,
         is_online: bool,
         progress: impl FnMut(Progress),
         mut stop: Pin<&mut impl Future<Output = ()>>,
     ) -> Result<Box<ArchiveWriter>> {
-        let write = |pages| Box::pin(write_all(writer, pages, cluster::to_save, progress));
+        let write = |writer, pages| Box::pin(write_all(writer, pages, cluster::to_save, progress));
         let taken = async { Ok(snapshot::ClusterSnapshot::take(self).await?) };
         if let Some(snapshot) = until_stopped(stop.as_mut(), path, taken).await? {
-            let written = until_stopped(stop, path, write(snapshot.rows())).await;
+            let written = until_stopped(stop, path, write(writer, snapshot.rows())).await;
             snapshot.release().await;
             return written;
         }
+        let replies =
+            async { Ok(kvs_consistency::internal::StoredReplies::of(self.entities()).await?) };
+        let replies = until_stopped(stop.as_mut(), path, replies).await?;
+        writer.has_replies = replies.is_some();
         if is_online {
-            return until_stopped(stop, path, write(self.rows_of_cluster(true))).await;
+            return until_stopped(stop, path, write(writer, self.rows_of_cluster(true, replies)))
+                .await;
         }
         let (read_only, stopped) = read_only::ReadOnly::begin(self);
         let written = async {
             stopped.await?;
-            let writer = write(self.rows_of_cluster(false)).await?;
+            let writer = write(writer, self.rows_of_cluster(false, replies)).await?;
             read_only.check().await?;
             Ok(writer)
         };

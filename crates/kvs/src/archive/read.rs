@@ -11,7 +11,6 @@ use kvs_core::{BoxStream, DbaError, StoredRow, stream};
 use zip::ZipArchive;
 
 use super::counts::Counter;
-use super::live_rows::is_result;
 use super::manifest::{self, Group, Manifest, Part};
 use super::staged_rows::StagedRows;
 use super::write::{SEAL_LEN, checksum_before_seal};
@@ -71,6 +70,8 @@ pub(super) struct ArchiveReader {
     pub(super) taken_ms: Option<u64>,
     /// The time of its records, if they are older.
     pub(super) records_ms: Option<u64>,
+    /// Whether it has the stored replies, which earlier releases left out for a cluster.
+    pub(super) has_replies: bool,
 }
 
 impl ArchiveReader {
@@ -101,12 +102,16 @@ impl ArchiveReader {
             check_group(&mut zip, &manifest, group, visitor).map_err(damaged)?;
         }
         visitor.finish().map_err(|error| damaged(error.to_string()))?;
+        let has_replies = manifest.implies_replies()
+            || zip
+                .by_name(&manifest::part_name(0))
+                .is_ok_and(|it| it.comment() == manifest::HAS_REPLIES);
         let entry = zip.by_name(manifest::NAME).ok();
         let comment = entry.map(|it| it.comment().to_owned()).unwrap_or_default();
         let times = comment.strip_prefix(manifest::TAKEN).unwrap_or_default();
         let (taken, records) = times.split_once(manifest::RECORDS_TAKEN).unwrap_or((times, ""));
         let (taken_ms, records_ms) = (taken.parse().ok(), records.parse().ok());
-        Ok(Self { path, zip, manifest, taken_ms, records_ms })
+        Ok(Self { path, zip, manifest, taken_ms, records_ms, has_replies })
     }
 
     /// Opens the zip file of `length` bytes, and checks its manifest.
@@ -139,7 +144,7 @@ impl ArchiveReader {
         let mut staged = StagedRows::default();
         Box::pin(self.all_pages(progress).map_ok(move |mut rows| {
             // The rows are verified, so they can be decoded.
-            rows.retain(|row| !is_result(&row.key) && !staged.includes(row).unwrap_or(false));
+            rows.retain(|row| !staged.includes(row).unwrap_or(false));
             rows
         }))
     }

@@ -9,14 +9,16 @@
 
 use std::path::Path;
 
+use kvs_consistency::internal::StoredReplies;
 use kvs_core::entity::ledger;
-use kvs_core::{BoxStream, Database, Dba, DbaError, Key, RowKind, Snapshot, StoredRow};
+use kvs_core::{BoxStream, Database, Dba, DbaError, Key, RowKind, StoredRow};
 use kvs_macros::boxed;
 use serde::Serialize;
 
 use super::live_rows::live;
 use super::plan::Plan;
 use super::read::ArchiveReader;
+use super::replies::load_embedded;
 use super::selection::{RestoreOptions, Selection};
 use super::users::{LoadUsers, RestoredUsers};
 use super::{ArchiveError, Progress, orphans};
@@ -24,6 +26,11 @@ use crate::error::{Error, Result};
 use crate::kvs::{Kvs, Mode};
 
 type Pages = BoxStream<'static, Vec<StoredRow>>;
+
+const REPLIES_REFUSED: &str = "idempotency keys were not restored, because that needs feature level 5 and an administrator. \
+    Don't retry writes from before the restore";
+const REPLIES_MISSING: &str = "the archive has no idempotency keys, so those of the restored keys were deleted. \
+    Don't retry writes from before the backup";
 
 /// What a restore did. [`Kvs::restore_with_report`] has an example.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -40,6 +47,9 @@ pub struct RestoreReport {
     /// See [`Summary::records_ms`](super::Summary::records_ms).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub records_ms: Option<u64>,
+    /// A warning if the idempotency keys could not be restored, so that a retry may be dropped or count twice.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry_warning: Option<&'static str>,
 }
 
 /// The result of step 3.
@@ -63,7 +73,7 @@ impl Kvs {
     ///
     /// Search indexes that follow a table or hashes are rebuilt, so that they agree with the loaded data.
     ///
-    /// Each key returns to the database that it was saved from.
+    /// Each key returns to the database that it was saved from, with its idempotency keys.
     pub async fn load(
         &self,
         path: impl AsRef<Path>,
@@ -130,6 +140,7 @@ impl Kvs {
     /// let data_only = RestoreOptions::default().replace(true).replace_users(false);
     /// let report = kvs.restore_with_report(&path, &data_only, |_| {}).await?;
     /// assert_eq!(report.users, Some(RestoredUsers::Kept));
+    /// assert_eq!(report.retry_warning, None);
     /// # Ok::<(), kvs::Error>(()) }).unwrap();
     /// ```
     ///
@@ -156,17 +167,22 @@ impl Kvs {
             store.drop_displaced_indexes(path, &plan).await?;
         }
 
+        let retry_warning = match Box::pin(StoredReplies::of(store.entities())).await? {
+            None => Some(REPLIES_REFUSED),
+            Some(_) => (!archive.has_replies).then_some(REPLIES_MISSING),
+        };
         let records_ms = archive.records_ms;
         let pages = plan.select(archive.pages(progress));
         let loaded = match options.replace {
             true => store.replace_with(path, &plan, pages).await?,
-            false => store.load_selected(&plan, pages).await?,
+            false => store.load_selected(&plan, pages, false).await?,
         };
         let mut report = RestoreReport {
             rows: loaded.rows,
             users: None,
             unreadable: plan.unreadable(),
             records_ms,
+            retry_warning,
         };
         if let Some(list) = plan.users {
             let users = store.load_users(list, load_users).await.map_err(halfway)?;
@@ -213,7 +229,7 @@ impl Kvs {
             Mode::Embedded { store, entities } => {
                 let replaced = async {
                     self.clear_embedded(store, entities, &plan.selection).await?;
-                    self.load_selected(plan, pages).await
+                    self.load_selected(plan, pages, true).await
                 };
                 Box::pin(replaced).await.map_err(interrupted(false))
             }
@@ -228,7 +244,7 @@ impl Kvs {
                     if !plan.selection.is_partial() && !plan.has_redis_settings {
                         writer.reset_redis_settings().await?;
                     }
-                    let loaded = writer.load_selected(plan, pages).await?;
+                    let loaded = writer.load_selected(plan, pages, true).await?;
                     lock.finish().await?;
                     Ok::<_, Error>(loaded)
                 };
@@ -245,9 +261,9 @@ impl Kvs {
         expect(unused_variables, reason = "only search indexes need the plan")
     )]
     #[boxed]
-    async fn load_selected(&self, plan: &Plan, pages: Pages) -> Result<Loaded> {
+    async fn load_selected(&self, plan: &Plan, pages: Pages, is_cleared: bool) -> Result<Loaded> {
         Ok(Loaded {
-            rows: Box::pin(self.load_rows(pages)).await?,
+            rows: Box::pin(self.load_rows(pages, is_cleared)).await?,
             #[cfg(feature = "search")]
             emptied: Box::pin(self.reset_outdated_indexes(plan)).await?,
         })
@@ -265,7 +281,11 @@ impl Kvs {
     }
 
     /// Writes the rows of an archive, and returns their number. The handle must be in database 0, which takes stored names.
-    async fn load_rows(&self, pages: Pages) -> Result<u64> {
+    #[cfg_attr(
+        not(any(feature = "cluster", feature = "client")),
+        expect(unused_variables, reason = "an embedded store always clears a name that it loads")
+    )]
+    async fn load_rows(&self, pages: Pages, is_cleared: bool) -> Result<u64> {
         let pages = live(pages, self.env.clock.clone());
         let (pages, marker_counts) = orphans::with_orphans(pages, self.entities().clone());
         let loaded = match &self.mode {
@@ -276,12 +296,15 @@ impl Kvs {
                 let (rows, followers) = (store.rows(RowKind::Entity), ledger::name(0));
                 let followers = Key::new(&*followers, ledger::FOLLOWERS);
                 rows.delete(&followers).await?;
-                let loaded = store.load(pages).await?;
+                let loaded = load_embedded(store, pages).await?;
                 rows.delete(&followers).await?;
                 loaded
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
-            _ => self.load_into_cluster(pages).await.map_err(halfway)?,
+            _ => {
+                let replies = StoredReplies::of(self.entities()).await?;
+                self.load_into_cluster(pages, replies, is_cleared).await.map_err(halfway)?
+            }
         };
         let marker_counts = std::mem::take(&mut *marker_counts.lock());
         for directory in marker_counts.keys() {

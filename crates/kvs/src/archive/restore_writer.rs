@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use kvs_consistency::internal::ReplyCommand;
 use kvs_consistency::{Answer, Command, Entities, Executor, WholeCommand};
 use kvs_core::codec::Bytes;
 use kvs_core::{Batch, CallOptions, Database, Dba, Key, Op, Page, Result, Scan};
@@ -56,8 +57,13 @@ impl Entities for RestoreWriter {
         if command.is_query() {
             return self.cluster.entities().run(name, command, options).await;
         }
-        // Most entities are loaded with one `Put`. It is safe to repeat, and an id would cost a row.
-        let needs_id = !matches!(command, Command::Whole(WholeCommand::Put { .. }));
+        // Most entities are loaded with one `Put`, and their replies with one `Add`. Both are safe to repeat, and an id would cost a row.
+        let needs_id = !command.is_query()
+            && !matches!(
+                command,
+                Command::Whole(WholeCommand::Put { .. })
+                    | Command::Replies(ReplyCommand::Add { .. })
+            );
         let request = Request::Command {
             id: self.id,
             name: Bytes(name.to_vec()),

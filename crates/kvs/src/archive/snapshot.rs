@@ -10,8 +10,8 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::cluster::{BucketRows, archive_key};
-use super::live_rows::{LiveRows, is_result};
+use super::cluster::{BucketRows, archive_key, without_old_results};
+use super::live_rows::LiveRows;
 use crate::kvs::{Kvs, Mode};
 
 /// The heartbeat interval. The cluster drops the snapshot after 30 s without a heartbeat.
@@ -59,11 +59,14 @@ impl ClusterSnapshot {
                 let SnapshotPage { bucket, rows, next } = read(&kvs, id, &cursor).await?;
                 let mut saved = Vec::with_capacity(rows.len());
                 for row in rows {
-                    if live.accepts(&row)? && !is_result(&row.key) {
+                    if live.accepts_with_replies(&row)? {
                         saved.push(archived(row)?);
                     }
                 }
-                Ok((vec![(bucket, saved)], next.map(|next| (next, live))))
+                Ok((
+                    vec![(bucket, without_old_results(saved, kvs.now_ms()))],
+                    next.map(|next| (next, live)),
+                ))
             })
         })
     }

@@ -44,6 +44,8 @@ pub(super) struct ArchiveWriter {
     pub(super) records_ms: Option<u64>,
     /// Whether this is the base of a continuous backup, which keeps the rows of builds.
     pub(super) is_base: bool,
+    /// Whether the rows include the stored replies.
+    pub(super) has_replies: bool,
 }
 
 impl ArchiveWriter {
@@ -70,6 +72,7 @@ impl ArchiveWriter {
                 began_ms: Env::system().clock.now_ms(),
                 records_ms: None,
                 is_base: false,
+                has_replies: true,
             }))
         });
         Ok(created.await?)
@@ -95,8 +98,11 @@ impl ArchiveWriter {
                 {
                     continue;
                 }
-                part::push(&mut self.part, row).map_err(io::Error::other)?;
                 let (counter, _) = self.groups.entry(bucket).or_default();
+                if !self.is_base && counter.is_leftover_history(row).map_err(io::Error::other)? {
+                    continue;
+                }
+                part::push(&mut self.part, row).map_err(io::Error::other)?;
                 counter.add(row).map_err(io::Error::other)?;
                 self.part_rows += 1;
                 self.rows += 1;
@@ -117,6 +123,7 @@ impl ArchiveWriter {
         let finished = blocking(move || {
             self.close_part()?;
             let mut this = *self;
+            this.groups.retain(|_, (_, parts)| !parts.is_empty());
             let has_databases = this.groups.values().any(|(counter, _)| counter.has_databases);
             let groups = this.groups.into_iter().map(|(bucket, (counter, parts))| Group {
                 bucket,
@@ -153,7 +160,14 @@ impl ArchiveWriter {
             return Ok(());
         }
         let name = manifest::part_name(self.parts);
-        self.zip.start_file(&name, file_options())?;
+        if self.parts == 0 && self.has_replies && self.bucket.is_some() {
+            let options = FullFileOptions::default()
+                .compression_method(CompressionMethod::Deflated)
+                .with_file_comment(manifest::HAS_REPLIES);
+            self.zip.start_file(&name, options)?;
+        } else {
+            self.zip.start_file(&name, file_options())?;
+        }
         self.zip.write_all(&self.part)?;
         let (rows, bytes) = (self.part_rows, self.part.len() as u64);
         let blake3 = blake3::hash(&self.part).to_hex().to_string();

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use futures_util::TryStreamExt;
 use kvs::archive::{ArchiveError, RestoreOptions, RestoredUsers, verify};
-use kvs::{Database, Error, Indexes, Kvs};
+use kvs::{CallOptions, Database, Error, IdempotencyKey, Indexes, Kvs};
 use serde_json::{Value, json};
 
 const ONE: Database = Database::new(1).unwrap();
@@ -93,6 +93,58 @@ async fn an_embedded_store_restores_parts_and_replaces() {
     restores_parts_and_replaces(&Kvs::memory(), &directory.path().join("zip")).await;
 }
 
+/// Retries writes from before and after a backup, with idempotency keys and with command ids.
+async fn retries_count_once(kvs: &Kvs, path: &Path) {
+    let credit = async |name: &str, coins: i64, order: &CallOptions| {
+        kvs.register::<i64>(name).with(order.clone()).increment(coins).await.unwrap()
+    };
+    let balance = async |name: &str| kvs.register::<i64>(name).get().await.unwrap();
+    let (all, plain) = (RestoreOptions::default, CallOptions::default());
+    let orders = |text: &str| {
+        let key = IdempotencyKey::new(text).unwrap();
+        [plain.clone().idempotency_key(key), plain.clone().command(kvs.command_id())]
+    };
+    let (saved, undone) = (orders("saved"), orders("undone"));
+    for order in &saved {
+        credit("{w}allet", 100, order).await;
+        credit("{w}closed", 100, order).await;
+    }
+    kvs.register::<i64>("{w}closed").delete().await.unwrap();
+    kvs.save(path, |_| {}).await.unwrap();
+    credit("{w}closed", 1, &plain).await;
+
+    for (options, closed) in [
+        (all().name("{w}allet"), Some(1)),
+        (all(), Some(1)),
+        (all().prefix("{w}").replace(true), None),
+        (all().replace(true), None),
+    ] {
+        for order in &undone {
+            credit("{w}allet", 7, order).await;
+            credit("{w}new", 7, order).await;
+        }
+        kvs.register::<i64>("{w}new").delete().await.unwrap();
+        let report = kvs.restore_with_report(path, &options, |_| {}).await.unwrap();
+        assert_eq!((report.retry_warning, balance("{w}allet").await), (None, Some(200)));
+        for (saved, undone) in saved.iter().zip(&undone) {
+            credit("{w}allet", 100, saved).await;
+            credit("{w}closed", 100, saved).await;
+            credit("{w}allet", 7, undone).await;
+            credit("{w}new", 7, undone).await;
+        }
+        assert_eq!(balance("{w}allet").await, Some(214), "{options:?}");
+        assert_eq!(balance("{w}closed").await, closed, "{options:?}");
+        // Only a replacing restore undoes the writes to a name that the archive lacks.
+        assert_eq!(balance("{w}new").await, closed.is_none().then_some(14), "{options:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_retry_counts_once_after_an_embedded_restore() {
+    let directory = tempfile::tempdir().unwrap();
+    retries_count_once(&Kvs::memory(), &directory.path().join("zip")).await;
+}
+
 #[tokio::test]
 async fn users_are_kept_unless_there_are_none_or_the_options_replace_them() {
     use RestoredUsers::{Kept, Loaded, Replaced};
@@ -139,6 +191,46 @@ mod cluster {
 
     use super::*;
     use crate::nodes::start_node;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_retry_counts_once_after_a_restore() {
+        let directory = tempfile::tempdir().unwrap();
+        let kvs = start_node(directory.path()).await;
+        retries_count_once(&kvs, &directory.path().join("zip")).await;
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_archive_leaves_out_names_that_were_deleted_long_ago() {
+        let directory = tempfile::tempdir().unwrap();
+        let (kvs, path) = (start_node(directory.path()).await, directory.path().join("zip"));
+        let (past, _) = kvs_core::env::Env::manual(1_000, 7);
+        let session = || {
+            let id = kvs_core::CommandId::new(&past);
+            kvs.register::<i64>("session").with(CallOptions::default().command(id))
+        };
+        session().increment(1).await.unwrap();
+        assert_eq!(kvs.save(&path, |_| {}).await.unwrap(), 2, "the header and the history");
+        session().delete().await.unwrap();
+        assert_eq!(kvs.save(&path, |_| {}).await.unwrap(), 0);
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_archive_without_replies_warns_and_lets_undone_writes_run_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let (kvs, path) = (start_node(directory.path()).await, directory.path().join("zip"));
+        std::fs::write(&path, include_bytes!("archive.v1.zip")).unwrap();
+        let order = CallOptions::default().idempotency_key(IdempotencyKey::new("order").unwrap());
+        let (posts, options) = (|| kvs.feed::<String>("posts"), RestoreOptions::default());
+        for _ in 0..2 {
+            let report = kvs.restore_with_report(&path, &options, |_| {}).await.unwrap();
+            assert!(report.retry_warning.unwrap().contains("has no idempotency keys"));
+            posts().with(order.clone()).add(&"third".to_owned()).await.unwrap();
+            assert_eq!(posts().len().await.unwrap(), 3);
+        }
+        kvs.shutdown().await;
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_node_restores_parts_and_replaces() {

@@ -12,7 +12,7 @@ use futures_util::TryStreamExt;
 use kvs::archive::shipping::{
     LocalFile, Repository, Shipper, Standby, StandbyConfig, Storage, Until,
 };
-use kvs::{DbaError, Kvs, Raw};
+use kvs::{CallOptions, DbaError, Kvs, Raw};
 use kvs_core::env::Background;
 use kvs_testkit::until;
 use parking_lot::Mutex;
@@ -188,6 +188,32 @@ async fn transactions_across_buckets_and_rounds_of_several_segments_are_whole_or
         assert_eq!(coins(&copy, "bank").await + coins(&copy, "ann").await, 100);
     }
     assert_eq!(coins(&primary.replayed(Until::Latest).await, "ann").await, 10);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retry_counts_once_after_a_replay() {
+    let primary = Primary::start().await;
+    let order = CallOptions::default().idempotency_key(kvs::IdempotencyKey::new("order").unwrap());
+    let credit = async |kvs: &Kvs, name: &str| {
+        kvs.register::<i64>(name).with(order.clone()).increment(1).await.unwrap();
+    };
+    credit(&primary.kvs, "in the base").await;
+    primary.add_base("base").await;
+    credit(&primary.kvs, "in the log").await;
+    credit(&primary.kvs, "deleted").await;
+    primary.kvs.register::<i64>("deleted").delete().await.unwrap();
+    let now_ms = primary.kvs.now_ms();
+    until("the writes are shipped", async || {
+        primary.shipper.status().unwrap().until_ms > Some(now_ms)
+    })
+    .await;
+
+    let copy = primary.replayed(Until::Latest).await;
+    for (name, expected) in [("in the base", 1), ("in the log", 1), ("deleted", 0)] {
+        assert_eq!(coins(&copy, name).await, expected, "{name}");
+        credit(&copy, name).await;
+        assert_eq!(coins(&copy, name).await, expected, "{name}, after the retry");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -22,6 +22,31 @@ pub trait Catalog: Send + Sync {
         options: &CallOptions,
     ) -> Result<Names>;
 
+    /// Like [`names`](Self::names), but also lists deleted and expired entities that have left rows, with an empty type. Those don't
+    /// count toward `limit`. The default lists none of them.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::entity::{LocalEntities, Place, capability::Catalog};
+    /// # use kvs_core::{CallOptions, Dba, Key, RowKind, Store};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+    /// rows.put(&Key::new("deleted", "row"), vec![1]).await?;
+    /// let store = LocalEntities::new(rows);
+    /// let page = store.partitions(b"", &Place::default(), 10, &CallOptions::default()).await?;
+    /// assert_eq!(page.names[0].name, b"deleted");
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    async fn partitions(
+        &self,
+        prefix: &[u8],
+        cursor: &Place,
+        limit: usize,
+        options: &CallOptions,
+    ) -> Result<Names> {
+        self.names(prefix, cursor, limit, options).await
+    }
+
     /// Counts the entities of one database on a page of [`names`](Self::names).
     async fn count(
         &self,

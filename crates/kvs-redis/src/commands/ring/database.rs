@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use kvs::env::{Background, Backoff};
-use kvs::internal::{MovePhase, RedisSettings};
+use kvs::internal::{MovePhase, RedisSettings, StoredReplies};
 use kvs::limits::{PARTITION_BYTES_MAX, check_partition};
 use kvs::{Database, DbaError, Files};
 use kvs_frontend::access::is_internal;
@@ -177,6 +177,13 @@ async fn move_key(server: &Arc<Server>, target: Database, key: &[u8]) -> Command
         && !is_internal(key)
         && !Database::is_reserved(key)
         && check_partition(&target.qualify(key)).is_ok();
+    // Idempotency keys outlive their key, so they are copied even if it doesn't exist.
+    if can_move
+        && !is_standby(&server.kvs)
+        && let Some(replies) = StoredReplies::of(server.kvs.entities()).await?
+    {
+        replies.copy_to(key, target).await?;
+    }
     if can_move && server.kvs.entities().type_of(key).await?.is_some_and(|kind| kind != Files::TYPE)
     {
         if is_standby(&server.kvs) {

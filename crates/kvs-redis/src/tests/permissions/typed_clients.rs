@@ -220,6 +220,7 @@ async fn no_user_gets_the_stored_replies_of_another() {
     let key = IdempotencyKey::new("order-7").unwrap();
     for (name, expected) in [("one", 1), ("other", 2), ("one", 1)] {
         let kvs = fixture.connect(name, APP).await;
+        assert!(kvs::internal::StoredReplies::of(kvs.entities()).await.unwrap().is_none());
         let sold = kvs.transact_once(["app:sold"], &key, &1_i64, |step| async move {
             Ok::<_, kvs::Error>(step.register::<i64>("app:sold").increment(1).await?)
         });

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use kvs_core::entity::capability::Catalog;
 use kvs_core::entity::{KeyCount, Names, Place, Survey};
+use kvs_core::internal::partition_names;
 use kvs_core::store::Heads;
 use kvs_core::{CallOptions, Database, Outcome, Result};
 use tokio::time::{Instant, timeout_at};
@@ -46,6 +47,17 @@ impl Catalog for Entities {
         options: &CallOptions,
     ) -> Result<Names> {
         self.driver.names(prefix, cursor, limit, self.until(options)?).await
+    }
+
+    async fn partitions(
+        &self,
+        prefix: &[u8],
+        cursor: &Place,
+        limit: usize,
+        options: &CallOptions,
+    ) -> Result<Names> {
+        let heads = self.driver.headers(prefix, cursor, limit, self.until(options)?).await?;
+        partition_names(&heads, rows::PREFIX, cursor.part, self.driver.env.clock.now_ms())
     }
 
     async fn count(

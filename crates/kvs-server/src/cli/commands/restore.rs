@@ -90,8 +90,9 @@ pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -
     let records = report.records_ms.map(|ms| format!("\n{}", records_note(ms))).unwrap_or_default();
     let text = format!("loaded {} rows{time}{records}{users}{unreadable}", HumanCount(report.rows));
     let warning = report.users.and_then(RestoredUsers::warning);
-    let last_line = warning.map(|warning| format!("\nwarning: {warning}")).unwrap_or_default();
-    out.line(format!("{text}{last_line}"), &Loaded { report, time_ms, warning })
+    let warnings = report.retry_warning.into_iter().chain(warning);
+    let text = warnings.fold(text, |text, warning| format!("{text}\nwarning: {warning}"));
+    out.line(text, &Loaded { report, time_ms, warning })
 }
 
 /// Fetches the archive, and opens the store.

@@ -1,6 +1,6 @@
 //! Saves an archive that segments can be applied to.
 //!
-//! An ordinary archive leaves out unfinished builds, timers, stored replies and the rows of expired keys. Later entries may depend on
+//! An ordinary archive leaves out unfinished builds, timers, old replies and the rows of expired keys. Later entries may depend on
 //! any of those, so a base has every row.
 
 use std::path::Path;

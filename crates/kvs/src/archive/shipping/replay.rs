@@ -24,8 +24,8 @@ use serde::Serialize;
 use super::entries::{Cut, for_each_chunk};
 use super::error::{Result, ShippingError};
 use super::repository::{Repository, RestorePoint};
-use crate::archive::cluster::{archive_key, ring_key, to_save};
-use crate::archive::live_rows::{LiveRows, is_result};
+use crate::archive::cluster::{archive_key, ring_key, to_save, without_old_results};
+use crate::archive::live_rows::LiveRows;
 use crate::archive::write::ArchiveWriter;
 
 /// The progress of a replay, whose stages come in this order.
@@ -179,17 +179,13 @@ impl Rows {
                 let is_flushed = RowKind::of(&key)? == RowKind::Entity
                     && self.flushes.get(&bucket) > Some(&flushes);
                 let row = StoredRow { key, value };
-                if !is_flushed
-                    && !row.value.is_empty()
-                    && live.accepts(&row)?
-                    && !is_result(&row.key)
-                {
+                if !is_flushed && !row.value.is_empty() && live.accepts_with_replies(&row)? {
                     by_bucket.entry(bucket).or_default().push(row);
                 }
             }
             for (bucket, rows) in by_bucket.into_iter().map(to_save) {
                 let count;
-                (writer, count) = writer.add(bucket, rows).await?;
+                (writer, count) = writer.add(bucket, without_old_results(rows, time_ms)).await?;
                 progress(ReplayProgress::Archive(count));
             }
         }
