@@ -8,7 +8,9 @@ use kvs::internal::IMPORT_PREFIX;
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs_consistency::WholeCommand;
 use kvs_consistency::internal::BuildCommand;
-use kvs_transfer::rdb::follow::protocol::{Action, Checkpoints, Reply, Request, SnapshotWrite};
+use kvs_transfer::rdb::follow::protocol::{
+    Action, Checkpoints, Reply, Request, SnapshotWrite, Write,
+};
 
 use super::nodes::{start_two_nodes, wait_for_owners};
 use super::*;
@@ -70,6 +72,24 @@ async fn owners_refuse_the_keys_of_an_earlier_epoch() {
             assert!(matches!(send(&mut redis, 1, action).await, Reply::Superseded));
         }
         assert_eq!(query::<u64>(&mut redis, &format!("EXISTS {keys}")).await, 0);
+    }
+}
+
+#[tokio::test]
+async fn an_import_without_checkpoints_fails_instead_of_reloading() {
+    let kvs = Kvs::memory();
+    let listening = start(entity_server(kvs.clone())).await;
+    let mut redis = resp2(listening.address()).await;
+    fence(&kvs, &mut redis, 1, Checkpoints::Delete).await;
+    let words = vec![Bytes("INCR".into()), Bytes("key".into())];
+    let writes = vec![Write { position: Some(1), database: kvs::Database::default(), words }];
+    for action in [
+        Action::Fence { checkpoints: Checkpoints::Keep, all_buckets: true },
+        Action::Apply { writes, skips: true },
+    ] {
+        let request = Request { epoch: 1, action }.to_bytes().unwrap();
+        let reply = redis::cmd("ENTITY.REPLAY").arg(request).exec_async(&mut redis).await;
+        assert!(reply.unwrap_err().to_string().contains("can't resume"));
     }
 }
 

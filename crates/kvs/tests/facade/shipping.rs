@@ -12,7 +12,8 @@ use futures_util::TryStreamExt;
 use kvs::archive::shipping::{
     LocalFile, Repository, Shipper, Standby, StandbyConfig, Storage, Until,
 };
-use kvs::{CallOptions, DbaError, Kvs, Raw};
+use kvs::internal::{IMPORT_PREFIX, suspended_ttl};
+use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition, Kvs, Raw};
 use kvs_core::env::Background;
 use kvs_testkit::until;
 use parking_lot::Mutex;
@@ -214,6 +215,36 @@ async fn a_retry_counts_once_after_a_replay() {
         credit(&copy, name).await;
         assert_eq!(coins(&copy, name).await, expected, "{name}, after the retry");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn imported_keys_expire_after_a_promotion() {
+    const LATE_MS: u64 = 9_000_000_000_000;
+    let primary = Primary::start().await;
+    let (kvs, nodes) = (&primary.kvs, [start_node(&primary.dir().join("standby")).await]);
+    let (copy, options) = (&nodes[0], CallOptions::default());
+    let import = async |name: &str, at_ms: u64| {
+        kvs.increment(name, 1).await.unwrap();
+        let expiry = Expiry::AtMs(suspended_ttl::suspended(at_ms));
+        kvs.entities().expire(name, expiry, ExpiryCondition::Always, &options).await.unwrap();
+    };
+    import("in the base", LATE_MS).await;
+    import("extended", 1).await;
+    primary.add_base("base").await;
+    import("extended", LATE_MS).await;
+    import("expired", 1).await;
+    let checkpoint = [IMPORT_PREFIX, &7_u32.to_be_bytes()].concat();
+    kvs.register::<u8>(checkpoint.clone()).set(&1).await.unwrap();
+
+    let (standby, _tasks) = primary.standby(&nodes).await;
+    primary.caught_up(&standby).await;
+    until("the promotion", async || standby.promote(None).await.unwrap().is_some()).await;
+    for name in ["in the base", "extended"] {
+        let lifetime = copy.entities().lifetime(name, &options).await.unwrap();
+        assert_eq!(lifetime.unwrap().end_ms, Some(LATE_MS), "{name}");
+    }
+    assert_eq!((coins(copy, "extended").await, coins(copy, "expired").await), (2, 0));
+    assert_eq!(copy.register::<u8>(checkpoint).get().await.unwrap(), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -40,6 +40,9 @@ const BUCKETS_AT_ONCE: usize = 64;
 /// The deadline of a transaction, and what each of its writes adds to it.
 const DEADLINE: Duration = Duration::from_secs(5);
 const TIME_PER_WRITE: Duration = Duration::from_millis(2);
+/// With [`Reply::PositionLost`] instead, the importer would delete the keys that clients have written since a promotion.
+const NO_CHECKPOINT: &str = "ERR the import can't resume, because a standby's promotion or a flush has removed its checkpoints; \
+                             to load the source again, finish this import, and start another with --replace";
 
 /// Why a request stops early.
 enum Halt {
@@ -146,7 +149,8 @@ impl Replay<'_> {
             (Some(old), Checkpoints::Keep) if !old.is_uncertain => {
                 Some(Checkpoint { epoch, ..old })
             }
-            (_, Checkpoints::Keep) => return Err(Halt::Reply(Reply::PositionLost)),
+            (Some(_), Checkpoints::Keep) => return Err(Halt::Reply(Reply::PositionLost)),
+            (None, Checkpoints::Keep) => return Err(ErrorReply::new(NO_CHECKPOINT).into()),
             (_, Checkpoints::Reset) => Some(Checkpoint { epoch, position: 0, is_uncertain: false }),
             (None, Checkpoints::Delete) => return Ok(()),
             (Some(_), Checkpoints::Delete) => None,
@@ -254,6 +258,9 @@ impl Replay<'_> {
         let before = match Checkpoint::read(call, number).await? {
             Some(checkpoint) if checkpoint.accepts(self.epoch) => checkpoint,
             Some(later) if later.epoch > self.epoch => return Err(Halt::Reply(Reply::Superseded)),
+            None if is_current(&call.server.kvs, self.epoch).await? => {
+                return Err(ErrorReply::new(NO_CHECKPOINT).into());
+            }
             _ => return Err(Halt::Reply(Reply::PositionLost)),
         };
         if before.covers(write) {

@@ -6,9 +6,11 @@
 //!
 //! - `state`: what the layout stores, and the status. `control`: becoming a standby, and promotion.
 //! - `follower`: decides what to apply next. `writer`: applies it to the buckets. `records`: the same for records.
+//! - `import`: gives the keys of a live import their real TTLs.
 
 mod control;
 mod follower;
+mod import;
 mod records;
 mod state;
 mod writer;

@@ -15,6 +15,7 @@ use kvs_rng::log::Writes;
 use kvs_rng::log::shipping::{Applied, Run, Step};
 use kvs_rng::node::Node;
 
+use super::import::resume_ttls;
 use super::records::{RecordSync, write_records};
 use super::state::StandbyStatus;
 use crate::archive::cluster::ring_key;
@@ -144,6 +145,7 @@ impl<'a> Writer<'a> {
                     _ = chunks.insert(key, value.map(|it| Envelope::new(it).encode()))
                 })?;
                 if writes.records().is_none() {
+                    let writes = resume_ttls(writes)?;
                     steps.add(bucket, Applied { load: self.load, segment, index, time_ms }, writes);
                 }
             }
@@ -168,7 +170,7 @@ impl<'a> Writer<'a> {
             steps.add(
                 self.hashing.bucket(key.partition()),
                 position,
-                Writes::new(key.partition(), &row)?,
+                resume_ttls(Writes::new(key.partition(), &row)?)?,
             );
             Ok::<_, DbaError>(())
         };
