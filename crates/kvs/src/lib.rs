@@ -116,6 +116,8 @@ mod error;
 mod flush;
 #[doc(hidden)]
 pub mod internal;
+#[cfg(any(feature = "cluster", feature = "client"))]
+mod jobs;
 mod kvs;
 pub mod live;
 mod maintenance;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use kvs::archive::shipping::Shipper;
 use kvs::cluster::ClusterId;
 use kvs::env::Env;
+use kvs::internal::jobs::heartbeat;
 use kvs::{DbaError, Kvs, ReserveGuard};
 use kvs_frontend::error::Result;
 use kvs_frontend::message::one_line;
@@ -235,13 +236,11 @@ impl Runner {
 
     /// Renews the claim `id`, and returns once it is lost. A cluster that doesn't answer doesn't stop the backup.
     async fn renew(&self, id: u64) {
-        loop {
-            sleep(RENEW_INTERVAL).await;
+        let beat = move || async move {
             let renew = |state: &mut BackupState| state.claim_of(id).map(|it| it.renewals += 1);
-            if matches!(self.backups.update(renew).await, Ok(None)) {
-                return;
-            }
-        }
+            matches!(self.backups.update(renew).await, Ok(None)).then_some(())
+        };
+        heartbeat(RENEW_INTERVAL, beat).await;
     }
 
     /// Atomically applies `record` and gives up the claim `id`. `record` must be idempotent.

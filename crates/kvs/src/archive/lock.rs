@@ -7,10 +7,10 @@ use kvs_core::env::spawn;
 use kvs_core::{DbaError, Outcome, Result};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
 use super::protocol::Request;
 use super::read_only::process_description;
+use crate::jobs::heartbeat::with_heartbeat;
 use crate::kvs::Kvs;
 
 /// The heartbeat interval, and a client's timeout for each heartbeat. After 15 s without one, the restore counts as interrupted.
@@ -34,17 +34,15 @@ impl RestoreLock {
         let id = kvs.env.random.next_u64();
         let (cluster, heartbeats) =
             (kvs.with_own_pool(SLOW_TIMEOUT), kvs.with_own_pool(HEARTBEAT_TIMEOUT));
-        let ((report, begun), (_close, mut closed)) = (oneshot::channel(), oneshot::channel());
+        let ((report, begun), (_close, closed)) = (oneshot::channel(), oneshot::channel());
         let at = cluster.clone();
         // A separate task reports the interruption even if the restore is cancelled.
         let heartbeat = spawn(async move {
             let begin =
                 at.send(Request::Begin { id, client: process_description(), is_partial }).await;
             let _ = report.send(begin);
-            while timeout(PERIOD, &mut closed).await.is_err() {
-                // If the cluster has given up on the restore, its next write fails.
-                let _ = heartbeats.send(Request::Keep { id }).await;
-            }
+            // If the cluster has given up on the restore, its next write fails.
+            let _ = with_heartbeat(PERIOD, || heartbeats.send(Request::Keep { id }), closed).await;
             // This does nothing if the restore has finished, or never began.
             let _ = heartbeats.send(Request::Interrupt { id }).await;
         });

@@ -8,8 +8,8 @@ use kvs_core::{DbaError, Outcome, Result};
 use kvs_macros::boxed;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
+use crate::jobs::heartbeat::with_heartbeat;
 use crate::kvs::{Kvs, Mode};
 
 /// The heartbeat interval. The cluster resumes writes after 30 s without a heartbeat.
@@ -38,7 +38,7 @@ impl ReadOnly {
     pub(super) fn begin(kvs: &Kvs) -> (Self, impl Future<Output = Result<()>> + Send + use<>) {
         let id = kvs.env.random.next_u64();
         let (stopping, stopped) = oneshot::channel();
-        let (_end, mut ended) = oneshot::channel();
+        let (_end, ended) = oneshot::channel();
         let at = kvs.clone();
         // A separate task resumes writes even if the backup is cancelled.
         let heartbeat = spawn(async move {
@@ -48,10 +48,8 @@ impl ReadOnly {
             if is_refused {
                 return;
             }
-            while timeout(PERIOD, &mut ended).await.is_err() {
-                // A failed heartbeat is detected by the final `check`.
-                let _ = at.control_writes(Writes::Keep, id).await;
-            }
+            // A failed heartbeat is detected by the final `check`.
+            let _ = with_heartbeat(PERIOD, || at.control_writes(Writes::Keep, id), ended).await;
             let _ = at.control_writes(Writes::Resume, id).await;
         });
         let stopped = async {

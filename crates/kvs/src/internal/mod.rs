@@ -1,5 +1,7 @@
 //! What only the other crates of kvs use. It may change in any release.
 
+#[cfg(any(feature = "cluster", feature = "client"))]
+pub mod jobs;
 #[cfg(feature = "cluster")]
 pub mod key_events;
 mod reserved;

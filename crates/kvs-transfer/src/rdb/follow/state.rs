@@ -10,6 +10,7 @@ use futures_util::{StreamExt, TryStreamExt};
 use kvs::entities::Bytes;
 use kvs::env::Env;
 use kvs::internal::IMPORT_PREFIX;
+use kvs::internal::jobs::heartbeat;
 use kvs::{Database, DbaError, Kvs, Raw, Register, Value};
 use kvs_frontend::error::{Failure, Result};
 use parking_lot::Mutex;
@@ -163,14 +164,8 @@ impl<'a> Lease<'a> {
 
     /// Runs `work`, and renews the lease until it is done.
     pub(super) async fn during<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        let renewals = async {
-            loop {
-                sleep(RENEWAL_PERIOD).await;
-                if let Err(failure) = self.save(|_| {}).await {
-                    return failure;
-                }
-            }
-        };
+        let renewals =
+            heartbeat(RENEWAL_PERIOD, move || async move { self.save(|_| {}).await.err() });
         tokio::select! {
             result = work => result,
             failure = renewals => Err(failure),

@@ -19,18 +19,18 @@
 //! - `storage`, `format` and `repository`: the stored objects. `entries`: reads them in order.
 //! - `shipper` and `base`: write them. `retention`: deletes them.
 //! - `replay`, `changes` and `standby`: use them.
-//! - `singleton`: runs the shipper, or the standby's follower, on one node at a time.
+//! - `job`: runs the shipper, or the standby's follower, on one node at a time.
 
 mod base;
 mod changes;
 mod entries;
 mod error;
 mod format;
+mod job;
 mod replay;
 mod repository;
 mod retention;
 mod shipper;
-mod singleton;
 mod standby;
 mod storage;
 

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::error::{Result, ShippingError, refused};
 use super::format::{self, BaseId, Checksum, Header, SEGMENT_BYTES, Segment, SegmentId};
 use super::repository::Repository;
-use super::singleton::{Singleton, Status};
+use crate::jobs::singleton::{Singleton, Status};
 use crate::kvs::Kvs;
 
 /// The interval between rounds. With the take-over by another node, less than ten seconds are unshipped.
@@ -60,6 +60,8 @@ pub struct Gap {
 }
 
 impl Status for ShippingStatus {
+    type Error = ShippingError;
+    const FAILURE: &str = "log shipping has failed";
     const SERVICE: &str = "shipping/shipper";
 
     fn node(&mut self) -> &mut Option<String> {

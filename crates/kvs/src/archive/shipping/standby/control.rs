@@ -14,7 +14,7 @@ use super::state::{Promotion, Source, StandbyConfig, StandbyPhase, StandbyStatus
 use super::writer::{DONE, Writer};
 use crate::archive::shipping::error::{Result, ShippingError, refused, time};
 use crate::archive::shipping::repository::Until;
-use crate::archive::shipping::singleton::Singleton;
+use crate::jobs::singleton::Singleton;
 use crate::kvs::Kvs;
 
 /// How often a node looks for a change in its copy of the layout.

@@ -15,7 +15,7 @@ use crate::archive::shipping::entries::Cut;
 use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::{BaseId, Checksum, Segment, SegmentId};
 use crate::archive::shipping::repository::{Repository, check_one_cluster};
-use crate::archive::shipping::singleton::Singleton;
+use crate::jobs::singleton::Singleton;
 
 /// The pause before looking for the next segment again.
 const PAUSE: Duration = Duration::from_millis(500);

@@ -7,10 +7,10 @@ use kvs_rng::identity::NodeId;
 use kvs_rng::layout::Shipping;
 use serde::{Deserialize, Serialize};
 
-use crate::archive::shipping::error::{Result, refused};
+use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::{BaseId, SegmentId};
 use crate::archive::shipping::repository::Repository;
-use crate::archive::shipping::singleton::{Singleton, Status};
+use crate::jobs::singleton::{Singleton, Status};
 
 const WHAT: &str = "state of a standby";
 
@@ -65,6 +65,8 @@ pub struct StandbyStatus {
 }
 
 impl Status for StandbyStatus {
+    type Error = ShippingError;
+    const FAILURE: &str = "log shipping has failed";
     const SERVICE: &str = "shipping/standby";
 
     fn node(&mut self) -> &mut Option<String> {

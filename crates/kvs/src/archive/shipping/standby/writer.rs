@@ -23,8 +23,8 @@ use crate::archive::read::{ArchiveReader, Visitor};
 use crate::archive::shipping::entries::{Cut, for_each_chunk};
 use crate::archive::shipping::error::Result;
 use crate::archive::shipping::format::SEGMENT_BYTES;
-use crate::archive::shipping::singleton::Singleton;
 use crate::internal::USERS;
+use crate::jobs::singleton::Singleton;
 use crate::kvs::Kvs;
 
 /// The index in the checkpoint of a complete round.

@@ -3,21 +3,19 @@
 //! The active node sends heartbeats, and another takes over when they stop. This needs no write, so it also works on a standby and
 //! during a restore. Two nodes can be active for a while, so the task must be safe to run twice.
 
-use std::io::ErrorKind;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, join};
 use kvs_rng::identity::NodeId;
-use kvs_rng::layout::Layout;
 use kvs_rng::node::Node;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
-use super::error::{Result, ShippingError, refused};
 use crate::internal::{Service, peers};
 use crate::kvs::Kvs;
 
@@ -31,10 +29,22 @@ const FAILING_MAX: Duration = Duration::from_secs(30);
 /// The longest pause between two attempts.
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 
+/// Why an attempt has failed.
+pub(crate) trait AttemptError: Display + Send {
+    /// Returns whether the attempt timed out, so that another node should try at once.
+    fn has_hung(&self) -> bool {
+        false
+    }
+}
+
 /// The status of a task.
-pub(super) trait Status:
+pub(crate) trait Status:
     Clone + Default + Serialize + DeserializeOwned + Send + 'static
 {
+    /// The error of an attempt.
+    type Error: AttemptError;
+    /// What the log says about a failed attempt.
+    const FAILURE: &str;
     /// The name of the task's service.
     const SERVICE: &str;
     /// Returns the field with the name of the active node.
@@ -45,8 +55,8 @@ pub(super) trait Status:
 
 /// One node's part in a task. Clones share it.
 #[derive(Clone)]
-pub(super) struct Singleton<S> {
-    pub(super) kvs: Kvs,
+pub(crate) struct Singleton<S> {
+    pub(crate) kvs: Kvs,
     state: Arc<Mutex<State<S>>>,
 }
 
@@ -61,7 +71,7 @@ impl<S: Status> Singleton<S> {
     const HEARTBEATS: Service = Service { region: S::SERVICE, timeout: PERIOD };
 
     /// Starts listening for heartbeats.
-    pub(super) fn new(kvs: &Kvs) -> Self {
+    pub(crate) fn new(kvs: &Kvs) -> Self {
         let state = Arc::new(Mutex::new(State {
             status: S::default(),
             is_active: false,
@@ -83,29 +93,32 @@ impl<S: Status> Singleton<S> {
         Self { kvs: kvs.database(kvs_core::Database::ZERO), state }
     }
 
-    /// Returns this node and its layout.
-    pub(super) fn ring(&self) -> Result<(&Node, Arc<Layout>)> {
-        let ring = self.kvs.node().and_then(|node| Some((node, node.layout()?)));
-        ring.ok_or_else(|| refused("log shipping needs a cluster node, not an embedded store"))
-    }
-
-    pub(super) fn status(&self) -> S {
+    pub(crate) fn status(&self) -> S {
         self.state.lock().status.clone()
     }
 
-    pub(super) fn update<T>(&self, change: impl FnOnce(&mut S) -> T) -> T {
+    pub(crate) fn update<T>(&self, change: impl FnOnce(&mut S) -> T) -> T {
         change(&mut self.state.lock().status)
     }
 
     /// Returns how long no other node has been active.
-    pub(super) fn silence(&self) -> Duration {
+    pub(crate) fn silence(&self) -> Duration {
         self.state.lock().heard.elapsed()
     }
 
-    /// Repeats `attempt` whenever this node is the active one. Returns only in an embedded store.
-    pub(super) async fn run<'a>(&self, attempt: impl Fn() -> BoxFuture<'a, Result<()>> + Sync) {
+    /// Repeats `attempt` whenever this node is the active one, as an embedded store always is. Returns once the task is no
+    /// longer wanted, which interrupts no attempt.
+    pub(crate) async fn run_while<'a>(
+        &self,
+        is_wanted: impl Fn() -> bool + Sync,
+        attempt: impl Fn() -> BoxFuture<'a, Result<(), S::Error>> + Sync,
+    ) {
         let mut has_failed = false;
-        while let Ok((node, layout)) = self.ring() {
+        while is_wanted() {
+            let Some(node) = self.kvs.node() else {
+                self.repeat(&is_wanted, &attempt).await;
+                continue;
+            };
             let peers = peers(node);
             let rank = peers.iter().filter(|peer| **peer < node.id()).count().min(RANK_MAX);
             let rank = if has_failed { RANK_MAX + 1 + rank } else { rank };
@@ -118,12 +131,13 @@ impl<S: Status> Singleton<S> {
             }
             self.state.lock().is_active = true;
             self.update(|status| {
-                *status.node() = layout.member(node.id()).map(|me| me.name.clone())
+                *status.node() =
+                    node.layout().and_then(|it| Some(it.member(node.id())?.name.clone()));
             });
             has_failed = tokio::select! {
                 biased;
                 () = self.send_heartbeats(node) => false,
-                () = self.repeat(&attempt) => true,
+                () = self.repeat(&is_wanted, &attempt) => true,
             };
             let mut state = self.state.lock();
             (state.is_active, state.heard) = (false, Instant::now());
@@ -138,16 +152,20 @@ impl<S: Status> Singleton<S> {
         }
     }
 
-    /// Returns once the attempts have failed for too long.
-    async fn repeat<'a>(&self, attempt: &(impl Fn() -> BoxFuture<'a, Result<()>> + Sync)) {
+    /// Returns once the attempts have failed for too long, or the task is no longer wanted.
+    async fn repeat<'a>(
+        &self,
+        is_wanted: &(impl Fn() -> bool + Sync),
+        attempt: &(impl Fn() -> BoxFuture<'a, Result<(), S::Error>> + Sync),
+    ) {
         let mut failing_since = Instant::now();
-        loop {
+        while is_wanted() {
             let Err(error) = attempt().await else { continue };
-            let has_hung = matches!(&error, ShippingError::Storage { cause, .. } if cause.kind() == ErrorKind::TimedOut);
+            let has_hung = error.has_hung();
             let error = error.to_string();
             let before = self.update(|status| status.error().replace(error.clone()));
             if before.as_ref() != Some(&error) {
-                tracing::warn!(task = S::SERVICE, %error, "log shipping has failed; retrying");
+                tracing::warn!(task = S::SERVICE, %error, "{}; retrying", S::FAILURE);
             }
             if before.is_none() {
                 failing_since = Instant::now();

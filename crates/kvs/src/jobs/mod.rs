@@ -1,0 +1,5 @@
+//! Long-running jobs. A node runs its jobs through `singleton`, and a client keeps its own alive with `heartbeat`.
+
+pub(crate) mod heartbeat;
+#[cfg(feature = "cluster")]
+pub(crate) mod singleton;
