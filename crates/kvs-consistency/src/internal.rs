@@ -1,6 +1,7 @@
 //! What only the other crates of kvs use. It may change in any release.
 
 pub use crate::bulk::{Build, Fence, Sorted, Sorter};
+pub use crate::executor::database::for_job;
 pub use crate::keyspace::StoredReplies;
 pub use crate::protocol::{BuildCommand, ReplyCommand};
 pub use crate::registry::check_header;

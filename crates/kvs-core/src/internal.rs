@@ -9,6 +9,18 @@ pub use crate::file::runs::{RunRef, RunState};
 pub use crate::records::ESSENTIAL_PARTITION;
 pub use crate::shards::Shards;
 
+/// The job id of a live import's calls, in `CallOptions::restore`. The checkpoints fence an importer, so all share this id.
+pub const IMPORT_JOB: u64 = u64::from_be_bytes(*b"\0\0import");
+/// The job id of a Redis port's calls during a move of database 0. The port pulls a key first, so the target admits them.
+pub const PULL_JOB: u64 = u64::from_be_bytes(*b"\0\0\0\0pull");
+/// The job id of the background mover, whose writes are admitted only while the layout has a move.
+pub const MOVE_JOB: u64 = u64::from_be_bytes(*b"\0\0\0\0move");
+
+/// The words that identify the refusal of a moved database. Errors of that kind cross the network as text.
+pub const MOVED_REFUSAL: &str = "has moved to database";
+/// The words that identify the refusal of a database that follows an import.
+pub const FOLLOWING_REFUSAL: &str = "follows a Redis server";
+
 /// The events of all keys, for notifications and client-side caches.
 pub mod key_events {
     pub use crate::key_events::*;

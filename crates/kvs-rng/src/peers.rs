@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use kvs_core::entity::capability::Usage;
+use kvs_core::{Database, DbaError};
 use thiserror::Error;
 
 use crate::identity::NodeId;
@@ -66,9 +68,29 @@ pub trait Layouts: Send + Sync + 'static {
         self.current().is_some_and(|layout| layout.level() >= level)
     }
 
+    /// Returns whether the [state](crate::layout::DatabaseStates) of `database` allows all reads and commands.
+    fn is_open(&self, database: Database) -> bool {
+        self.current().is_none_or(|it| it.states().restricted() & (1 << database.number()) == 0)
+    }
+
     /// Fetches the layout from `from`, which has reported a newer one. On return, [`current`] is newer unless the fetch
     /// failed, or the layout could not be applied in time. Cancel-safe.
     ///
     /// [`current`]: Self::current
     async fn fetch_newer(&self, from: NodeId);
+}
+
+impl dyn Layouts {
+    /// Calls [`Layout::admit`] on the current layout. A read in an open database doesn't need the layout.
+    pub(crate) fn admit(
+        &self,
+        name: &[u8],
+        usage: Usage,
+        job: Option<u64>,
+    ) -> Result<(), DbaError> {
+        if usage != Usage::Write && self.is_open(Database::of(name)) {
+            return Ok(());
+        }
+        self.current().map_or(Ok(()), |layout| layout.admit(name, usage, job))
+    }
 }

@@ -114,7 +114,10 @@ pub use kvs_rng::consensus::ProposeError;
 pub use kvs_rng::coordinator::Ring;
 pub use kvs_rng::hash::{Hashing, HashingError, group};
 pub use kvs_rng::identity::{ClusterId, NodeId};
-pub use kvs_rng::layout::{Change, Forecast, Layout, Level, Member, Prospect, Quorum};
+pub use kvs_rng::layout::{
+    Change, DatabaseState, DatabaseStates, Forecast, Layout, Level, Loading, Member, Prospect,
+    Quorum,
+};
 pub use kvs_rng::log::{Logs, Owner, OwnerCallError, Owners, RegionHandler};
 pub use kvs_rng::membership::{GossipKey, State};
 pub use kvs_rng::node::{

@@ -231,7 +231,16 @@ pub(super) const COMMANDS: &[Layer] = &[
     module(
         "internal",
         "what only the other crates of kvs use",
-        &["protocol", "registry", "waves", "reply_cache", "routing", "bulk", "keyspace"],
+        &[
+            "protocol",
+            "registry",
+            "waves",
+            "reply_cache",
+            "routing",
+            "executor",
+            "bulk",
+            "keyspace",
+        ],
     ),
 ];
 

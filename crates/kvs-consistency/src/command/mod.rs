@@ -20,6 +20,7 @@ mod parts;
 mod redact;
 mod replies;
 mod size;
+mod usage;
 
 use std::sync::Arc;
 

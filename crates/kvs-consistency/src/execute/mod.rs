@@ -167,6 +167,7 @@ fn begin<'a>(
     }
     let stored = || store.rows_of(&turn).try_get(name, &header::CLUSTERING)?.ok();
     if command.is_header_only()
+        && store.cluster().is_open(name)
         && let Some(header) = store.header_of(&turn).or_else(stored)
         && !header.as_deref().is_some_and(|header| command.needs_rows(header))
     {
@@ -230,6 +231,10 @@ async fn with_rows(
     env: &Env,
 ) -> Result<Started<Answer>, Failure> {
     let (command, request) = command.split_key()?;
+    if !store.cluster().is_open(name) {
+        let usage = Box::pin(command.usage(store, name)).await?;
+        store.cluster().admit(name, usage, Some(&turn))?;
+    }
     if matches!(command, Command::Build(_)) {
         record_build(store, name);
     }
@@ -294,6 +299,11 @@ async fn with_store(
             let query = Command::from_bytes(&query.0)?;
             if !query.is_query() {
                 return Err(Failure::invalid_command("only a query can run against a snapshot"));
+            }
+            // A job's snapshot was admitted when it was taken.
+            if options.restore.is_none() && !store.cluster().is_open(&name) {
+                let usage = query.usage(store, &name).await?;
+                store.cluster().admit(&name, usage, None)?;
             }
             let (snapshot, defaults) = (store.snapshots().pinned(moment), CallOptions::default());
             query.apply(snapshot, &name, &defaults, env).await?

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use kvs_core::Database;
 use kvs_core::entity::PendingCommits;
+use kvs_core::Database;
 
 use super::Executor;
-use crate::routing::Pipelined;
 use crate::routing::database::{split_view, view};
+use crate::routing::{JobRouter, Pipelined};
 
 impl Executor {
     /// Returns an executor for the keys of `database`, in the same store or transaction. A new executor is in database 0.
@@ -59,4 +59,14 @@ impl Executor {
         let (database, store) = split_view(&self.0);
         Self(view(database, Arc::new(Pipelined { store, pending })), self.claim(), self.2)
     }
+}
+
+/// Returns a view of the same database whose calls belong to `job`. The ring must have feature level 5.
+pub fn for_job(executor: &Executor, job: u64) -> Executor {
+    let (database, store) = split_view(&executor.0);
+    Executor(
+        view(database, Arc::new(JobRouter { inner: store, job })),
+        executor.claim(),
+        executor.2,
+    )
 }

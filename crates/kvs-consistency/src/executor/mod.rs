@@ -1,7 +1,7 @@
 //! The entry point to all entities of a store.
 
 mod batch;
-mod database;
+pub(crate) mod database;
 mod entity;
 mod idempotent;
 mod on_demand;

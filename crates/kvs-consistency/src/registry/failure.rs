@@ -6,6 +6,7 @@
 use kvs_collections::RegisterError;
 use kvs_core::entity::operation::{OperationError, Refusal, Since};
 use kvs_core::file::FileError;
+use kvs_core::internal::{FOLLOWING_REFUSAL, MOVED_REFUSAL};
 use kvs_core::{DbaError, Outcome};
 use kvs_sort::LeaderboardError;
 use kvs_sort::table::TableError;
@@ -137,12 +138,15 @@ pub(crate) fn needs_upgrade() -> DbaError {
 /// previous release fails to decode the command, and the wire format has no variant for [`DbaError::Unsupported`]. Nothing was
 /// changed, so the caller can send an older command instead.
 pub(crate) fn may_be_unsupported(error: &DbaError) -> bool {
-    matches!(
-        error,
-        DbaError::Unsupported { .. }
-            | DbaError::Decode { what: COMMAND | READ_BY_OWNER, .. }
-            | DbaError::Ring { outcome: Outcome::NotApplied, is_retryable: false, .. }
-    )
+    match error {
+        DbaError::Unsupported { .. } | DbaError::Decode { what: COMMAND | READ_BY_OWNER, .. } => {
+            true
+        }
+        DbaError::Ring { reason, outcome: Outcome::NotApplied, is_retryable: false, .. } => {
+            !reason.contains(MOVED_REFUSAL) && !reason.contains(FOLLOWING_REFUSAL)
+        }
+        _ => false,
+    }
 }
 
 impl From<OperationError> for Failure {
@@ -199,3 +203,19 @@ convert!(
 pub(super) const COMMAND: &str = "command";
 /// The subject named in a decode error that comes from the owner.
 pub(super) const READ_BY_OWNER: &str = "data at the entity's owner";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_closed_database_is_not_mistaken_for_an_old_ring() {
+        let outcome = Outcome::NotApplied;
+        let received =
+            |reason| DbaError::Ring { operation: COMMAND, reason, outcome, is_retryable: false };
+        assert!(may_be_unsupported(&received(needs_upgrade().to_string())));
+        for reason in ["database 0 has moved to database 1", "database 0 follows a Redis server"] {
+            assert!(!may_be_unsupported(&received(reason.to_owned())), "{reason}");
+        }
+    }
+}

@@ -78,7 +78,11 @@ impl CachedReads {
         query: &Command,
         options: &CallOptions,
     ) -> Option<Share<'_>> {
-        if options.session.is_some() || options.pending.is_some() || !query.is_shareable() {
+        if options.session.is_some()
+            || options.pending.is_some()
+            || options.restore.is_some()
+            || !query.is_shareable()
+        {
             return None;
         }
         let mut buffer = [0; QUERY_BYTES_MAX];

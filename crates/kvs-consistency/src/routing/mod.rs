@@ -6,6 +6,7 @@
 mod cached_reads;
 pub(crate) mod database;
 mod entities;
+mod job;
 mod local;
 mod nearby;
 mod node;
@@ -18,6 +19,7 @@ mod throttle;
 
 pub use cached_reads::CachedReads;
 pub use entities::Entities;
+pub(crate) use job::JobRouter;
 pub(crate) use local::Local;
 pub use nearby::NearbyReplicas;
 pub use node::{NodeEntities, outcome_unknown};

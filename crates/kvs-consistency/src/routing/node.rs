@@ -19,6 +19,7 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use futures_util::stream::{BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
+use kvs_core::entity::capability::Usage;
 use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
@@ -235,6 +236,21 @@ impl NodeEntities {
         self.forward(name, command, options, false).await
     }
 
+    /// Returns the next bucket of a listing. No owner sees the empty ones, which a restore may be about to fill.
+    async fn next_part(
+        &self,
+        prefix: &[u8],
+        place: &Place,
+        options: &CallOptions,
+    ) -> Result<Option<(u32, Vec<u8>)>> {
+        let next = self.store.cluster().part(place.part).await?;
+        // `StoredReplies::of` asks for a part that no store has, also before it repeats an interrupted restore.
+        if options.restore.is_none() && place.part != u32::MAX {
+            self.store.cluster().admit(prefix, Usage::List, None)?;
+        }
+        Ok(next)
+    }
+
     /// Fetches a page of names from the owner of the next non-empty bucket.
     async fn names(
         &self,
@@ -243,7 +259,7 @@ impl NodeEntities {
         listing: impl FnOnce(Bytes, Place) -> Command + Send,
         options: &CallOptions,
     ) -> Result<Answer> {
-        let Some((part, name)) = self.store.cluster().part(place.part).await? else {
+        let Some((part, name)) = self.next_part(&prefix.0, &place, options).await? else {
             return Ok(Answer::value(Names::default()));
         };
         let place = if part == place.part { place } else { Place::part(part) };
@@ -260,7 +276,7 @@ impl NodeEntities {
 
     /// Like [`names`](Self::names), but counts them.
     async fn count(&self, place: Place, options: &CallOptions) -> Result<Answer> {
-        let Some((part, name)) = self.store.cluster().part(place.part).await? else {
+        let Some((part, name)) = self.next_part(b"", &place, options).await? else {
             return Ok(Answer::value(KeyCount::default()));
         };
         let place = if part == place.part { place } else { Place::part(part) };

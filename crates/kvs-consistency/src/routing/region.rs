@@ -57,7 +57,9 @@ impl EntityHandler {
         let (leases, store, env) = (self.leases.clone(), self.store.clone(), self.env.clone());
         let (name, mut options) = (call.entity().clone(), call.options());
         Handled::Later(Box::pin(async move {
-            let (command, session) = session::command(&message);
+            let (restore, command) = restore::split(&message);
+            let (command, session) = session::command(command);
+            options.restore = restore;
             options.session.clone_from(&session);
             match finish(leases.start(&*store, &name, command, options, &env).await).await {
                 Ok(answer) => Ok(Raw(session::reply(answer, session.as_ref()))),
@@ -108,12 +110,12 @@ impl Handler for EntityHandler {
     }
 
     fn only_reads(&self, Raw(message): &Raw) -> bool {
-        let (command, _) = session::command(message);
+        let (command, _) = session::command(restore::split(message).1);
         Command::from_bytes(command).is_ok_and(|command| command.is_query())
     }
 
     fn is_idempotent(&self, Raw(message): &Raw) -> bool {
-        let (command, _) = session::command(message);
+        let (command, _) = session::command(restore::split(message).1);
         Command::from_bytes(command).is_ok_and(|command| command.is_idempotent())
     }
 

@@ -90,7 +90,8 @@ impl OpenTransaction for Local {
         {
             record_build(&*self.store, name);
         }
-        let ran = open.run(name, command, self.frozen.get().unwrap_or(&self.env)).await;
+        let ran =
+            open.run(&*self.store, name, command, self.frozen.get().unwrap_or(&self.env)).await;
         if let Err(error) = &ran {
             *state = State::Failed(failed(error));
         }

@@ -146,10 +146,15 @@ impl Open {
     /// Fails if the command couldn't run. The transaction must then not commit.
     pub(crate) async fn run(
         &mut self,
+        store: &dyn EntityStore,
         name: &Arc<[u8]>,
         command: Command,
         env: &Env,
     ) -> Result<Answer> {
+        if !store.cluster().is_open(name) {
+            let usage = Box::pin(command.usage(store, name)).await?;
+            store.cluster().admit(name, usage, Some(&self.turn))?;
+        }
         let scope = self.scope(name)?;
         let command = match command {
             // A transaction already reads one snapshot.

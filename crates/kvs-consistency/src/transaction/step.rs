@@ -76,7 +76,7 @@ pub(super) async fn run_step(
         command.check_level(store, &entity.0)?;
         last = Some(match command.is_skipped_on_standby(store) {
             true => Answer::value(()),
-            false => open.run(&name(&entity), command, env).await?,
+            false => open.run(store, &name(&entity), command, env).await?,
         });
     }
     if is_last {

@@ -55,6 +55,10 @@ impl Consensus {
                 let update = Update::Shipping(&message.change);
                 Response::Propose(self.proposer.serve(update, &message).await)
             }
+            Body::States(message) => {
+                let update = Update::States(&message.change);
+                Response::Propose(self.proposer.serve(update, &message).await)
+            }
             Body::Layout => {
                 Response::Layout(self.published.layout().map(|layout| Box::new((*layout).clone())))
             }

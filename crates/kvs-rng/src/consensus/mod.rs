@@ -70,7 +70,7 @@ use self::runtime::SeamRuntime;
 use self::voter_reconciler::VoterReconciler;
 use self::wire::{Body, Proposed, Response};
 use crate::identity::NodeId;
-use crate::layout::{Change, Layout, Level, Shipping};
+use crate::layout::{Change, Layout, Level, Shipping, StateChange};
 
 pub(crate) use self::log::all as stored_entries;
 pub use config::ConsensusConfig;
@@ -212,6 +212,15 @@ impl Consensus {
         deadline: Duration,
     ) -> Result<Arc<Layout>, ProposeError> {
         self.update(wire::Update::Shipping(states), deadline).await
+    }
+
+    /// Changes the states of the databases.
+    pub(crate) async fn set_states(
+        &self,
+        change: &StateChange,
+        deadline: Duration,
+    ) -> Result<Arc<Layout>, ProposeError> {
+        self.update(wire::Update::States(change), deadline).await
     }
 
     async fn update(

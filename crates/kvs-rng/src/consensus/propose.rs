@@ -267,6 +267,10 @@ impl Proposer {
                     Ok(next) => (next, false),
                     Err(error) => return refused(&layout, error),
                 },
+                Update::States(change) => match layout.with_states(change) {
+                    Ok(next) => (next, false),
+                    Err(error) => return refused(&layout, error),
+                },
                 Update::Upgrade(upgrade) => match layout.upgraded(upgrade.of, upgrade.level) {
                     Ok(next) => (next, false),
                     Err(error) => return refused(&layout, error),

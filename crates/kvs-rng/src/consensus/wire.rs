@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::config::{RaftId, SnapshotMeta, Types, Vote};
 use crate::identity::ClusterId;
-use crate::layout::{Change, Layout, Level, Shipping};
+use crate::layout::{Change, Layout, Level, Shipping, StateChange};
 
 /// A request, with the sender's cluster if it has one.
 #[derive(Debug, Serialize, Deserialize)]
@@ -33,6 +33,8 @@ pub(crate) enum Body {
     Upgrade(ProposeMessage<Upgrade>),
     /// A state of log shipping to propose: the expected one, and the next.
     Shipping(ProposeMessage<(Shipping, Shipping)>),
+    /// The states of the databases to propose.
+    States(ProposeMessage<StateChange>),
 }
 
 /// Raises the feature level, provided that the layout still has version `of`.
@@ -48,6 +50,7 @@ pub(crate) enum Update<'a> {
     Change(&'a Change),
     Upgrade(&'a Upgrade),
     Shipping(&'a (Shipping, Shipping)),
+    States(&'a StateChange),
 }
 
 impl Update<'_> {
@@ -58,6 +61,7 @@ impl Update<'_> {
             Self::Shipping(states) => {
                 Body::Shipping(ProposeMessage::new(states, deadline, pass_on))
             }
+            Self::States(change) => Body::States(ProposeMessage::new(change, deadline, pass_on)),
             Self::Upgrade(upgrade) => {
                 Body::Upgrade(ProposeMessage::new(upgrade, deadline, pass_on))
             }
@@ -107,7 +111,7 @@ pub(crate) enum Response {
     Vote(VoteResponse<RaftId>),
     /// To [`Body::Snapshot`]: the highest vote the receiver knows.
     Snapshot(Vote),
-    /// To [`Body::Propose`], [`Body::Upgrade`] and [`Body::Shipping`].
+    /// To [`Body::Propose`], [`Body::Upgrade`], [`Body::Shipping`] and [`Body::States`].
     Propose(Proposed),
     /// To [`Body::Layout`].
     Layout(Option<Box<Layout>>),

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures_util::future::try_join_all;
 use futures_util::stream::{self as concurrent, StreamExt, TryStreamExt};
 use kvs_core::{
-    BoxStream, CallOptions, Dba, DbaError, Iterate, Key, Outcome, Result, delete_all, stream,
+    BoxStream, CallOptions, Dba, DbaError, Iterate, Key, Outcome, RecordPlace, Result, delete_all,
+    stream,
 };
 
 use super::Ring;
@@ -19,6 +21,8 @@ const BUCKETS_AT_ONCE: usize = 32;
 const KEYS_HELD: usize = 1 << 16;
 const KEYS_MIN: usize = 16;
 const KEYS_MAX: usize = 1_000;
+/// The number of keys per bucket in a [page](Ring::key_page).
+const PAGE_KEYS: usize = 256;
 
 /// The state of the merge.
 struct Merge {
@@ -56,6 +60,42 @@ impl Ring {
         })
     }
 
+    /// Returns a page of the keys whose partitions start with `prefix`, bucket by bucket, and the cursor of the next page. An
+    /// empty page may have a next one.
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// # let config = kvs_rng::node::NodeConfig::new("ada", "127.0.0.1:0".parse()?);
+    /// # let node = kvs_rng::node::Node::start(&kvs_core::Store::memory(), config).await?;
+    /// let (keys, _next) = node.ring().key_page(b"a/", Default::default(), &Default::default()).await?;
+    /// assert!(keys.is_empty());
+    /// # node.shutdown().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    #[kvs_macros::boxed]
+    pub async fn key_page(
+        &self,
+        prefix: &[u8],
+        cursor: RecordPlace,
+        options: &CallOptions,
+    ) -> Result<(Vec<Key>, Option<RecordPlace>)> {
+        let buckets = self.coordinator().layout_for("listing keys")?.hashing().buckets();
+        let count = if cursor.after.is_some() { 1 } else { BUCKETS_AT_ONCE as u32 };
+        let end = buckets.min(cursor.part.saturating_add(count));
+        let (prefix, mut keys) = (Arc::<[u8]>::from(prefix), Vec::new());
+        let pages = (cursor.part..end).map(|part| {
+            self.keys_of(Bucket(part), &prefix, cursor.after.clone(), PAGE_KEYS, options)
+        });
+        let pages = try_join_all(pages).await?;
+        for (part, page) in (cursor.part..end).zip(pages) {
+            keys.extend(page.keys);
+            if page.after.is_some() {
+                return Ok((keys, Some(RecordPlace { part, after: page.after })));
+            }
+        }
+        Ok((keys, (end < buckets).then_some(RecordPlace { part: end, after: None })))
+    }
+
     /// Fetches a page of a bucket's keys, with the cursor for the next page.
     async fn keys_of(
         &self,
@@ -63,17 +103,17 @@ impl Ring {
         prefix: &Arc<[u8]>,
         mut after: Option<Key>,
         rows: usize,
+        options: &CallOptions,
     ) -> Result<Rest> {
         loop {
             let wanted = Wanted::Keys { prefix: prefix.clone(), after, rows };
-            let options = CallOptions::default();
-            let found = self.coordinator().bucket_rows(bucket, &wanted, &options).await?;
+            let found = self.coordinator().bucket_rows(bucket, &wanted, options).await?;
             let mut keys = VecDeque::new();
             for (key, versions) in found.rows {
                 let is_there = match versions.siblings().len() {
                     0 | 1 => !versions.has_ended(self.now_ms()),
                     // The resolver may need the values to decide.
-                    _ => self.get(&key).await?.is_some(),
+                    _ => self.get_with(&key, options).await?.is_some(),
                 };
                 keys.extend(is_there.then_some(key));
             }
@@ -96,13 +136,14 @@ impl Merge {
         layout.check_served("listing keys")?;
         let buckets = layout.hashing().buckets();
         let rows = (KEYS_HELD / buckets as usize).clamp(KEYS_MIN, KEYS_MAX);
-        let first =
-            concurrent::iter(layout.buckets()).map(|bucket| {
-                let (ring, prefix, after) = (&ring, &prefix, after.clone());
-                async move {
-                    Ok::<_, DbaError>((bucket, ring.keys_of(bucket, prefix, after, rows).await?))
-                }
-            });
+        let first = concurrent::iter(layout.buckets()).map(|bucket| {
+            let (ring, prefix, after) = (&ring, &prefix, after.clone());
+            async move {
+                let rest =
+                    ring.keys_of(bucket, prefix, after, rows, &CallOptions::default()).await?;
+                Ok::<_, DbaError>((bucket, rest))
+            }
+        });
         let rest = first.buffer_unordered(BUCKETS_AT_ONCE).try_collect().await?;
         let mut merge = Self { ring, prefix, rows, heads: BTreeMap::new(), rest };
         for bucket in layout.buckets() {
@@ -115,7 +156,8 @@ impl Merge {
     async fn advance(&mut self, bucket: Bucket) -> Result<()> {
         let Some(rest) = self.rest.get_mut(&bucket) else { return Ok(()) };
         if rest.keys.is_empty() && rest.after.is_some() {
-            *rest = self.ring.keys_of(bucket, &self.prefix, rest.after.take(), self.rows).await?;
+            let (after, options) = (rest.after.take(), CallOptions::default());
+            *rest = self.ring.keys_of(bucket, &self.prefix, after, self.rows, &options).await?;
         }
         match rest.keys.pop_front() {
             Some(key) => drop(self.heads.insert(key, bucket)),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
+use kvs_core::entity::capability::Usage;
 use kvs_core::{CallOptions, Consistency, Key};
 use tokio::time::Instant;
 
@@ -24,8 +25,12 @@ impl Coordinator {
         key.check()?;
         let until = self.until("get", options)?;
         let _permit = self.inner.in_flight.read(until).await?;
+        let admit = || self.inner.layouts.admit(key.partition(), Usage::Read, options.restore);
+        admit().map_err(RingError::Request)?;
         let reading = self.read_until(key, options.consistency, until);
         let versions = self.inner.meters.read.measure(reading).await?;
+        // A load may have begun during the read.
+        admit().map_err(RingError::Request)?;
         self.inner.meters.found(&versions);
         Ok(versions)
     }

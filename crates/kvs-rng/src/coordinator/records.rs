@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt;
+use kvs_core::entity::capability::Usage;
 use kvs_core::{CallOptions, Key, Order, RecordPage, RecordPlace, RecordRow};
 use tokio::time::Instant;
 
@@ -76,9 +77,14 @@ impl Coordinator {
     ) -> Result<Merged, RingError> {
         let until = self.until("full scan", options)?;
         let _permit = self.inner.in_flight.scan(until).await?;
+        let prefix: &[u8] = match wanted {
+            Wanted::Rows { .. } => &[],
+            Wanted::Keys { prefix, .. } => prefix,
+        };
         let mut tries = 0;
         loop {
             let layout = self.layout_for("full scan")?;
+            layout.admit(prefix, Usage::List, options.restore).map_err(RingError::Request)?;
             match self.bucket_rows_under(layout, bucket, wanted, options, until).await {
                 Err(RingError::LayoutChanged { from, .. }) if tries < LAYOUT_TRIES => {
                     tries += 1;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt;
+use kvs_core::entity::capability::Usage;
 use kvs_core::limits::{self, PAGE_BYTES_MAX, PAGE_ROWS_MAX};
 use kvs_core::scan::is_empty;
 use kvs_core::{CallOptions, Order, Page, Range, ResumeToken, Scan};
@@ -91,6 +92,9 @@ impl Coordinator {
         let mut tries = 0;
         loop {
             let layout = self.layout_for("scan")?;
+            layout
+                .admit(request.partition, Usage::Read, options.restore)
+                .map_err(RingError::Request)?;
             match self.round_under(layout, &request, options, until).await {
                 Err(RingError::LayoutChanged { from, .. }) if tries < LAYOUT_TRIES => {
                     tries += 1;

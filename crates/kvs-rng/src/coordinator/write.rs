@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use kvs_core::entity::capability::Usage;
 use kvs_core::env::uncancelled;
 use kvs_core::limits::{self, BATCH_BYTES_MAX, BATCH_OPS_MAX};
 use kvs_core::{CallOptions, Consistency, Key, Outcome};
@@ -64,7 +65,7 @@ impl Coordinator {
             if let Some(saver) = layout.saver().filter(|saver| !saver.is_restore()) {
                 return Err(RingError::Saved { operation: "write", saver: saver.clone() });
             }
-            layout.check_writer(restore).map_err(RingError::Request)?;
+            layout.admit(partition, Usage::Write, restore).map_err(RingError::Request)?;
             match self.write_under(layout, partition, &writes, until).await {
                 Err(RingError::LayoutChanged { from, .. }) if tries < LAYOUT_TRIES => {
                     tries += 1;

@@ -11,7 +11,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::rebalance::{Moving, Stage};
-use super::{Collection, Layout, LayoutError, Level, Member, Quorum, Saver, Shipping, Table};
+use super::{
+    Collection, DatabaseStates, Layout, LayoutError, Level, Member, Quorum, Saver, Shipping, Table,
+};
 use crate::hash::{Bucket, Hashing};
 use crate::identity::{ClusterId, NodeId};
 
@@ -26,11 +28,13 @@ const HAS_STOPPED: u32 = 1 << 18;
 const HAS_LEVEL: u32 = 1 << 19;
 /// The flag for a ring that has shipped its logs, or has been a standby.
 const HAS_SHIPPING: u32 = 1 << 20;
+/// The flag for a ring with a database that isn't open.
+const HAS_STATES: u32 = 1 << 21;
 /// The maximum and minimum number of encoded fields.
-const FIELDS: usize = 13;
+const FIELDS: usize = 14;
 const FIELDS_MIN: usize = 8;
 
-/// Version 1 of the encoding, frozen. The last five fields are present only if flagged in the virtual node count.
+/// Version 1 of the encoding, frozen. The last six fields are present only if flagged in the virtual node count.
 pub(super) struct LayoutV1 {
     cluster: ClusterId,
     name: String,
@@ -46,6 +50,7 @@ pub(super) struct LayoutV1 {
     stops: Option<StopsV1>,
     level: Option<Level>,
     shipping: Option<Shipping>,
+    states: Option<DatabaseStates>,
 }
 
 /// The version in which writes were last blocked, and the backup that is blocking them.
@@ -87,6 +92,7 @@ impl Serialize for LayoutV1 {
             (self.stops.is_some(), HAS_STOPPED),
             (self.level.is_some(), HAS_LEVEL),
             (self.shipping.is_some(), HAS_SHIPPING),
+            (self.states.is_some(), HAS_STATES),
         ];
         let flags = flags.into_iter().filter_map(|(is, flag)| is.then_some(flag));
         let count = FIELDS_MIN + flags.clone().count();
@@ -114,6 +120,9 @@ impl Serialize for LayoutV1 {
         }
         if let Some(shipping) = &self.shipping {
             fields.serialize_element(shipping)?;
+        }
+        if let Some(states) = &self.states {
+            fields.serialize_element(states)?;
         }
         fields.end()
     }
@@ -156,8 +165,10 @@ impl<'de> Visitor<'de> for Fields {
         let level = if has_level { Some(next(&mut fields)?) } else { None };
         let has_shipping = virtual_nodes & HAS_SHIPPING != 0;
         let shipping = if has_shipping { Some(next(&mut fields)?) } else { None };
-        let virtual_nodes =
-            virtual_nodes & !(HAS_MOVED | HAS_COLLECTED | HAS_STOPPED | HAS_LEVEL | HAS_SHIPPING);
+        let has_states = virtual_nodes & HAS_STATES != 0;
+        let states = if has_states { Some(next(&mut fields)?) } else { None };
+        let virtual_nodes = virtual_nodes
+            & !(HAS_MOVED | HAS_COLLECTED | HAS_STOPPED | HAS_LEVEL | HAS_SHIPPING | HAS_STATES);
         Ok(LayoutV1 {
             cluster,
             name,
@@ -172,6 +183,7 @@ impl<'de> Visitor<'de> for Fields {
             stops,
             level,
             shipping,
+            states,
         })
     }
 }
@@ -238,6 +250,8 @@ impl From<Layout> for LayoutV1 {
             level: (layout.level > Level::BASE).then_some(layout.level),
             shipping: Some(Arc::unwrap_or_clone(layout.shipping))
                 .filter(|it| *it != Shipping::default()),
+            states: Some(Arc::unwrap_or_clone(layout.states))
+                .filter(|it| *it != DatabaseStates::default()),
         }
     }
 }
@@ -260,6 +274,7 @@ impl TryFrom<LayoutV1> for Layout {
             stops,
             level,
             shipping,
+            states,
         } = bytes;
         let refused = |detail: &str| LayoutError::Decode { detail: detail.to_owned() };
         if !members.is_sorted_by(|a, b| a.id < b.id) {
@@ -308,6 +323,7 @@ impl TryFrom<LayoutV1> for Layout {
             saver,
             level: level.unwrap_or(Level::BASE),
             shipping: Arc::new(shipping.unwrap_or_default()),
+            states: Arc::new(states.unwrap_or_default()),
         };
         layout.check()?;
         let fits = |table: &Table| {

@@ -25,6 +25,7 @@
 //! **The table is stored, not recomputed.** Another release may have a better planner, so nodes must agree on the
 //! resulting layout rather than on the change.
 
+mod access;
 mod bytes;
 mod change;
 mod error;
@@ -55,6 +56,8 @@ use serde::{Deserialize, Serialize};
 use crate::hash::{Bucket, Hashing};
 use crate::identity::{ClusterId, NodeId};
 
+pub(crate) use access::StateChange;
+pub use access::{DatabaseState, DatabaseStates, Loading};
 pub use change::Change;
 pub use error::LayoutError;
 pub use forecast::{Forecast, Prospect};
@@ -104,6 +107,7 @@ pub struct Layout {
     saver: Option<Arc<Saver>>,
     level: Level,
     shipping: Arc<Shipping>,
+    states: Arc<DatabaseStates>,
 }
 
 /// A node's share of the buckets.
@@ -149,6 +153,7 @@ impl Layout {
             saver: None,
             level: Level::LATEST,
             shipping: Arc::default(),
+            states: Arc::default(),
         };
         layout.check()?;
         Ok(layout)

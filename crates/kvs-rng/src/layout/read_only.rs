@@ -54,7 +54,7 @@ impl Layout {
     }
 
     /// Checks that a client may write, or the restore with the id `restore`.
-    pub(crate) fn check_writer(&self, restore: Option<u64>) -> Result<(), DbaError> {
+    pub(super) fn check_writer(&self, restore: Option<u64>) -> Result<(), DbaError> {
         if self.is_standby() {
             if restore != self.shipping.standby_writer {
                 return Err(DbaError::Standby);
@@ -120,6 +120,6 @@ impl Layout {
         if self.saver.as_ref().is_none_or(|it| it.id != saver) {
             return Err(LayoutError::NotSaving);
         }
-        Ok(Self { version: self.version + 1, saver: None, ..self.clone() })
+        Ok(Self { version: self.version + 1, saver: None, ..self.clone() }.opened_if_idle())
     }
 }

@@ -42,6 +42,7 @@ impl Layout {
         }
         // Replicas refuse the record requests of nodes that don't know the new state.
         let version = self.version + 1;
-        Ok(Self { version, stopped: version, shipping: Arc::new(next.clone()), ..self.clone() })
+        let shipping = Arc::new(next.clone());
+        Ok(Self { version, stopped: version, shipping, ..self.clone() }.opened_if_idle())
     }
 }

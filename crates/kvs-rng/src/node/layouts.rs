@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
-use kvs_core::{DbaError, RowKind, Store};
+use kvs_core::{Database, DbaError, RowKind, Store};
 use metrics::{Histogram, histogram};
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, MutexGuard, watch};
@@ -48,6 +48,8 @@ pub(super) struct LayoutManager {
     version: WatchCell<Option<u64>>,
     /// Its feature level, which commands read without a lock. Zero without a layout.
     level: AtomicU16,
+    /// One bit for each of its databases that isn't open.
+    restricted: AtomicU16,
     replica: Replica,
     /// Writes through this handle are synced.
     raw: StoredRows,
@@ -70,6 +72,7 @@ impl LayoutManager {
             newest,
             version: WatchCell::new(entered.as_ref().map(|layout| layout.version())),
             level: AtomicU16::new(entered.as_ref().map_or(0, |layout| layout.level().number())),
+            restricted: AtomicU16::new(entered.as_ref().map_or(0, |it| it.states().restricted())),
             entered: RwLock::new(entered),
             replica,
             raw: store.vital().raw(),
@@ -139,6 +142,7 @@ impl LayoutManager {
         {
             let mut entered = self.entered.write();
             self.level.store(newest.level().number(), Ordering::Release);
+            self.restricted.store(newest.states().restricted(), Ordering::Release);
             *entered = Some(newest.clone());
         }
         self.version.update(|version| *version = Some(newest.version()));
@@ -322,6 +326,10 @@ impl Layouts for LayoutManager {
 
     fn has_level(&self, level: Level) -> bool {
         self.level.load(Ordering::Acquire) >= level.number()
+    }
+
+    fn is_open(&self, database: Database) -> bool {
+        self.restricted.load(Ordering::Acquire) & (1 << database.number()) == 0
     }
 
     async fn fetch_newer(&self, from: NodeId) {

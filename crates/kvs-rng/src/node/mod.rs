@@ -30,6 +30,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 //! ```
 
+mod access;
 mod address_change;
 mod admission;
 mod backup;

@@ -136,6 +136,23 @@ impl Node {
         join_all(self.others(&layout).map(|it| wait_for_version(client, it, version, until))).await;
     }
 
+    /// Waits until the other members that may own a bucket have applied `layout`. The error is the name of a late one.
+    pub(super) async fn await_owners(&self, layout: &Layout) -> Result<(), String> {
+        let client = &PeerClient::new(&self.transport, &self.membership);
+        let (version, until) = (layout.version(), Instant::now() + STOP_MAX);
+        let mut waits = Vec::new();
+        for member in self.others(layout) {
+            let may_own = match layout.saver() {
+                Some(_) => !layout.is_absent(member.id),
+                None => self.logs().is_up(member.id),
+            };
+            if may_own {
+                waits.push(wait_for_version(client, member, version, until));
+            }
+        }
+        try_join_all(waits).await.map(drop)
+    }
+
     /// Proposes an idempotent change, and retries if the outcome is unknown, for example after a leader failure.
     pub(super) async fn change_with_retry(
         &self,

@@ -47,13 +47,19 @@ fn backup_and_accident(cluster: &Cluster) -> String {
     file
 }
 
-/// Increments a counter until `stop`. Returns whether a write was refused during the restore, while a read was served.
+/// Increments a counter until `stop`. Returns whether a write was refused during the restore. No read may miss a key.
 fn write_until(addr: SocketAddr, stop: &AtomicBool) -> bool {
     let (mut client, mut was_read_only) = (Client::new(addr), false);
     while !stop.load(Ordering::Relaxed) {
         let written = client.send::<i64>(cmd("INCR").arg(format!("counter/{addr}")));
         if written.is_err_and(|error| error.text.contains("read-only during a restore by kvs")) {
-            was_read_only |= client.get("record/0").is_ok();
+            was_read_only = true;
+            for read in [cmd("RING.GET").arg("record/0"), cmd("HGET").arg("hash/0").arg("f")] {
+                assert!(
+                    !matches!(client.send::<Option<String>>(read), Ok(None)),
+                    "a key is missing"
+                );
+            }
         }
         sleep(Duration::from_millis(5));
     }

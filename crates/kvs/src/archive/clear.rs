@@ -30,7 +30,7 @@ impl Kvs {
             self.drop_index_directory(&directory).await?;
         }
         if let Some(prefix) = selection.prefix() {
-            return self.delete_selected(prefix, selection).await;
+            return self.delete_selected(prefix, selection, self.keys(prefix)).await;
         }
         let _loading = entities.loading().await;
         let (rows, users_key) = (store.rows(RowKind::Entity), Key::new(crate::internal::USERS, []));
@@ -60,7 +60,9 @@ impl Kvs {
             lock.drop_index(directory).await?;
         }
         if let Some(prefix) = selection.prefix() {
-            return self.delete_selected(prefix, selection).await;
+            let records =
+                lock.keys(prefix).map_or_else(|| self.keys(prefix), crate::chunks::without);
+            return self.delete_selected(prefix, selection, records).await;
         }
         // Unlike `keys`, this includes the chunks of files, and reads one bucket at a time.
         let this = self.clone();
@@ -72,6 +74,7 @@ impl Kvs {
                 Ok((keys, page.next))
             })
         });
+        let records = lock.keys(b"").unwrap_or(records);
         self.delete_records(records, |key| !crate::internal::is_script(key)).await?;
         Ok(lock.flush().await?)
     }
@@ -93,7 +96,12 @@ impl Kvs {
     }
 
     /// Deletes the entities and records of a partial restore, whose names all start with `prefix`.
-    async fn delete_selected(&self, prefix: &[u8], selection: &Selection) -> Result<()> {
+    async fn delete_selected(
+        &self,
+        prefix: &[u8],
+        selection: &Selection,
+        records: BoxStream<'static, Key>,
+    ) -> Result<()> {
         let (kvs, options) = (&self.database(selection.database), &CallOptions::default());
         let selected = kvs.names(prefix).map_err(Error::from).try_filter(|found| {
             ready(selection.has_entity(&selection.database.qualify(&found.name)))
@@ -101,7 +109,7 @@ impl Kvs {
         let remove = |found| kvs.remove_with_contents(found, options);
         selected.try_for_each_concurrent(AT_ONCE, remove).await?;
         if selection.database.is_zero() {
-            self.delete_records(self.keys(prefix), |key| selection.has_record(key)).await?;
+            self.delete_records(records, |key| selection.has_record(key)).await?;
         }
         Ok(())
     }

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use kvs_core::codec::Bytes;
 use kvs_core::env::spawn;
-use kvs_core::{DbaError, Outcome, Result};
+use kvs_core::{BoxStream, DbaError, Key, Outcome, Result, Value, stream};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::protocol::Request;
+use super::protocol::{KeyCursor, KeyPage, RecordKey, Request};
 use super::read_only::process_description;
+use super::selection::{Keys, Selection};
 use crate::jobs::heartbeat::with_heartbeat;
-use crate::kvs::Kvs;
+use crate::kvs::{Kvs, Mode};
 
 /// The heartbeat interval, and a client's timeout for each heartbeat. After 15 s without one, the restore counts as interrupted.
 const PERIOD: Duration = Duration::from_secs(2);
@@ -23,6 +24,8 @@ const SLOW_TIMEOUT: Duration = Duration::from_secs(120);
 /// interrupted, and stays read-only.
 pub(super) struct RestoreLock {
     pub(super) id: u64,
+    /// Whether the cluster also refuses reads of the selected keys.
+    blocks_reads: bool,
     cluster: Kvs,
     _close: oneshot::Sender<()>,
     heartbeat: JoinHandle<()>,
@@ -30,23 +33,29 @@ pub(super) struct RestoreLock {
 
 impl RestoreLock {
     /// Blocks the writes of everyone else, and waits for those in flight.
-    pub(super) async fn acquire(kvs: &Kvs, is_partial: bool) -> Result<Self> {
+    pub(super) async fn acquire(kvs: &Kvs, selection: &Selection) -> Result<Self> {
         let id = kvs.env.random.next_u64();
+        let (blocks_reads, client) = (kvs.has_database_states().await?, process_description());
+        let is_name = matches!(selection.keys, Keys::Name(_));
+        let part = selection.prefix().map(|it| (Bytes(selection.database.qualify(it)), is_name));
+        let begin = match blocks_reads {
+            true => Request::BeginLoading { id, client, part },
+            false => Request::Begin { id, client, is_partial: part.is_some() },
+        };
         let (cluster, heartbeats) =
             (kvs.with_own_pool(SLOW_TIMEOUT), kvs.with_own_pool(HEARTBEAT_TIMEOUT));
         let ((report, begun), (_close, closed)) = (oneshot::channel(), oneshot::channel());
         let at = cluster.clone();
         // A separate task reports the interruption even if the restore is cancelled.
         let heartbeat = spawn(async move {
-            let begin =
-                at.send(Request::Begin { id, client: process_description(), is_partial }).await;
+            let begin = at.send(begin).await;
             let _ = report.send(begin);
             // If the cluster has given up on the restore, its next write fails.
             let _ = with_heartbeat(PERIOD, || heartbeats.send(Request::Keep { id }), closed).await;
             // This does nothing if the restore has finished, or never began.
             let _ = heartbeats.send(Request::Interrupt { id }).await;
         });
-        let lock = Self { id, cluster, _close, heartbeat };
+        let lock = Self { id, blocks_reads, cluster, _close, heartbeat };
         begun.await.map_err(|_closed| DbaError::Ring {
             operation: "restore",
             reason: "the background task exited".to_owned(),
@@ -54,6 +63,22 @@ impl RestoreLock {
             is_retryable: true,
         })??;
         Ok(lock)
+    }
+
+    /// Lists the records and chunks with `prefix`. Returns `None` below feature level 5, where an ordinary listing works.
+    pub(super) fn keys(&self, prefix: &[u8]) -> Option<BoxStream<'static, Key>> {
+        if !self.blocks_reads {
+            return None;
+        }
+        let (id, cluster, prefix) = (self.id, self.cluster.clone(), Bytes(prefix.to_vec()));
+        Some(stream::pages(KeyCursor::default(), move |cursor| {
+            let (cluster, prefix) = (cluster.clone(), prefix.clone());
+            Box::pin(async move {
+                let reply = cluster.send(Request::Keys { id, prefix, cursor }).await?;
+                let (keys, next) = KeyPage::from_bytes(&reply)?;
+                Ok((Vec::from_iter(keys.into_iter().map(RecordKey::into_key)), next))
+            })
+        }))
     }
 
     /// Deletes all entities except the users and the state of scheduled backups.
@@ -81,11 +106,22 @@ impl RestoreLock {
 }
 
 impl Kvs {
+    /// Returns whether this is a cluster at feature level 5 or higher.
+    async fn has_database_states(&self) -> Result<bool> {
+        match &self.mode {
+            Mode::Embedded { .. } => Ok(false),
+            #[cfg(feature = "cluster")]
+            Mode::Cluster { node, .. } => Ok(node.has_level(crate::cluster::Level::V5)),
+            #[cfg(feature = "client")]
+            Mode::Client(servers) => servers.has_level(5).await,
+        }
+    }
+
     /// Returns a handle whose [requests](Self::send) don't queue behind the restore's writes.
     #[cfg_attr(not(feature = "client"), expect(unused_variables, reason = "a node has no pool"))]
     fn with_own_pool(&self, reply_timeout: Duration) -> Self {
         #[cfg(feature = "client")]
-        if let crate::kvs::Mode::Client(servers) = &self.mode {
+        if let Mode::Client(servers) = &self.mode {
             return Self::of_servers(servers.answering_within(reply_timeout));
         }
         self.clone()

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvs_core::codec::Bytes;
-use kvs_core::{DbaError, Result};
+use kvs_core::{DbaError, Key, Result};
 use kvs_macros::boxed;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +30,26 @@ pub(super) enum Request {
     Command { id: u64, name: Bytes, command: Bytes, command_id: Option<String> },
     /// Writes records of one partition. A row without a value is deleted.
     Write { id: u64, partition: Bytes, rows: Vec<(Bytes, Option<Bytes>)>, ttl: Option<Duration> },
+    /// Like `Begin`, but also refuses other reads of the selected keys. `part` is a stored prefix, and whether that is a whole
+    /// name. Needs feature level 5.
+    BeginLoading { id: u64, client: String, part: Option<(Bytes, bool)> },
+    /// Lists the records with a prefix, and returns a [`KeyPage`]. Needs feature level 5.
+    Keys { id: u64, prefix: Bytes, cursor: KeyCursor },
+}
+
+/// The keys of some records, and the cursor of the next page.
+pub(super) type KeyPage = (Vec<RecordKey>, Option<KeyCursor>);
+/// A bucket, and the last key that was listed in it.
+pub(super) type KeyCursor = (u32, Option<RecordKey>);
+
+/// A record's partition and clustering key.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct RecordKey(Bytes, Bytes);
+
+impl RecordKey {
+    pub(super) fn into_key(self) -> Key {
+        Key::new(self.0.0, self.1.0)
+    }
 }
 
 impl Request {
@@ -76,10 +96,14 @@ fn no_cluster() -> DbaError {
 mod node {
     use kvs_consistency::Entities;
     use kvs_core::codec::Bytes;
-    use kvs_core::{Batch, CallOptions, DbaError, Result, Value};
+    use kvs_core::{
+        Batch, CallOptions, Database, DbaError, Key, Outcome, RecordPlace, Result, Value,
+    };
     use kvs_rng::consensus::ProposeError;
+    use kvs_rng::layout::Loading;
+    use kvs_rng::node::Node;
 
-    use super::{Request, no_cluster};
+    use super::{KeyPage, RecordKey, Request, no_cluster};
     use crate::error::Error;
     use crate::kvs::Kvs;
 
@@ -94,8 +118,11 @@ mod node {
         /// Names an encoded request of a restore for the audit log, or returns `None` for one of its many writes and heartbeats.
         pub fn restore_step(request: &[u8]) -> Option<&'static str> {
             match Request::from_bytes(request).ok()? {
-                Request::Begin { is_partial: false, .. } => Some("begin"),
-                Request::Begin { is_partial: true, .. } => Some("begin partial"),
+                Request::Begin { is_partial: false, .. }
+                | Request::BeginLoading { part: None, .. } => Some("begin"),
+                Request::Begin { is_partial: true, .. } | Request::BeginLoading { .. } => {
+                    Some("begin partial")
+                }
                 Request::Flush { .. } => Some("flush"),
                 Request::Finish { .. } => Some("finish"),
                 Request::Interrupt { .. } => Some("interrupt"),
@@ -108,7 +135,26 @@ mod node {
             let node = self.node().ok_or_else(no_cluster)?;
             match request {
                 Request::Begin { id, client, is_partial } => {
-                    node.begin_restore(id, &client, is_partial).await.map_err(of_layout)?;
+                    begin(node, id, &client, (!is_partial).then_some(&Loading::All)).await?;
+                    // The reads of an older client carry no id, so the keys of an interrupted restore must open.
+                    node.set_loading(id, None).await?;
+                }
+                Request::BeginLoading { id, client, part } => {
+                    let keys = match part {
+                        None => Loading::All,
+                        Some((name, true)) => Loading::Name(name.0),
+                        Some((prefix, false)) => Loading::Prefix(prefix.0),
+                    };
+                    begin(node, id, &client, Some(&keys)).await?;
+                    node.set_loading(id, Some(keys.clone())).await?;
+                }
+                Request::Keys { id, prefix, cursor: (part, after) } => {
+                    let cursor = RecordPlace { part, after: after.map(RecordKey::into_key) };
+                    let (keys, next) =
+                        node.ring().key_page(&prefix.0, cursor, &options_of(id)).await?;
+                    let next = next.map(|it| (it.part, it.after.map(record_key)));
+                    let page: KeyPage = (keys.into_iter().map(record_key).collect(), next);
+                    return page.to_bytes();
                 }
                 Request::Keep { id } => node.keep_stopped(id).await.map_err(of_layout)?,
                 Request::Finish { id } => {
@@ -154,6 +200,53 @@ mod node {
         }
     }
 
+    /// Blocks other writes for a restore of `keys`. An older client doesn't name the keys of a partial restore.
+    async fn begin(node: &Node, id: u64, client: &str, keys: Option<&Loading>) -> Result<()> {
+        if node.layout().is_some_and(|it| it.saver().is_some_and(|saver| saver.is_interrupted())) {
+            check_takeover(node, keys)?;
+        }
+        let is_partial = !matches!(keys, Some(Loading::All));
+        node.begin_restore(id, client, is_partial).await.map_err(of_layout)?;
+        // Another restore may have been interrupted while this one waited.
+        let checked = check_takeover(node, keys);
+        if checked.is_err() {
+            node.interrupt_restore(id).await.map_err(of_layout)?;
+        }
+        checked
+    }
+
+    /// Fails unless `keys` include all that an interrupted partial restore has left incomplete.
+    fn check_takeover(node: &Node, keys: Option<&Loading>) -> Result<()> {
+        let layout = node.layout();
+        let incomplete = layout.as_ref().and_then(|it| it.states().loading());
+        let (what, name) = match incomplete {
+            Some(Loading::Prefix(prefix)) => ("prefix", prefix),
+            Some(Loading::Name(name)) => ("key", name),
+            // The layout lets only a full restore follow a full one.
+            _ => return Ok(()),
+        };
+        let (database, key) = Database::split(name);
+        let is_included = match keys {
+            Some(Loading::All) => true,
+            Some(Loading::Prefix(prefix)) => {
+                Database::of(prefix) == database && name.starts_with(prefix)
+            }
+            _ => keys == incomplete,
+        };
+        if is_included {
+            return Ok(());
+        }
+        let (key, outcome) = (key.escape_ascii(), Outcome::NotApplied);
+        let reason = format!(
+            "a restore of the {what} '{key}' in database {database} was interrupted; repeat it first, or keep the incomplete data with `kvs dump abort`"
+        );
+        Err(DbaError::Ring { operation: "restore", reason, outcome, is_retryable: false })
+    }
+
+    fn record_key(key: Key) -> RecordKey {
+        RecordKey(Bytes(key.partition().to_vec()), Bytes(key.clustering().to_vec()))
+    }
+
     fn options_of(restore: u64) -> CallOptions {
         let mut options = CallOptions::default();
         options.restore = Some(restore);
@@ -181,7 +274,7 @@ mod tests {
     fn the_encoding_is_pinned() {
         let (id, a) = (7, || Bytes(vec![b'a']));
         let rows = vec![(a(), Some(a())), (a(), None)];
-        let cases: [(Request, &[u8]); 9] = [
+        let cases: [(Request, &[u8]); 11] = [
             (Request::Begin { id, client: "a".to_owned(), is_partial: true }, b"\0\x07\x01a\x01"),
             (Request::Keep { id }, b"\x01\x07"),
             (Request::Finish { id }, b"\x02\x07"),
@@ -196,6 +289,14 @@ mod tests {
             (
                 Request::Write { id, partition: a(), rows, ttl: Some(Duration::from_secs(2)) },
                 b"\x08\x07\x01a\x02\x01a\x01\x01a\x01a\0\x01\x02\0",
+            ),
+            (
+                Request::BeginLoading { id, client: "a".to_owned(), part: Some((a(), true)) },
+                b"\x09\x07\x01a\x01\x01a\x01",
+            ),
+            (
+                Request::Keys { id, prefix: a(), cursor: (2, Some(RecordKey(a(), a()))) },
+                b"\x0a\x07\x01a\x02\x01\x01a\x01a",
             ),
         ];
         for (request, bytes) in cases {

@@ -89,7 +89,7 @@ impl Kvs {
     /// the whole archive also [replaces the users](RestoreOptions::replace_users).
     ///
     /// With [`replace`](RestoreOptions::replace), the selected keys are deleted first. A cluster then refuses all other writes
-    /// until the restore has finished. Reads continue, and see the data that is restored so far.
+    /// until the restore has finished. From feature level 5 on, it also refuses reads of the selected keys.
     /// An embedded store doesn't block other tasks, so stop their writes first.
     ///
     /// ```
@@ -235,8 +235,7 @@ impl Kvs {
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => {
-                let lock =
-                    super::lock::RestoreLock::acquire(self, plan.selection.is_partial()).await?;
+                let lock = super::lock::RestoreLock::acquire(self, &plan.selection).await?;
                 let replaced = async {
                     let writer = self.restoring(lock.id);
                     writer.clear_cluster(&lock, &plan.selection).await?;

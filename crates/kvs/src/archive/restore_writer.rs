@@ -31,7 +31,7 @@ impl Kvs {
     }
 }
 
-/// Passes reads through, and sends writes as [`Request`]s.
+/// Sends commands and writes as [`Request`]s. The only records that a restore reads are chunks, which need no id.
 struct RestoreWriter {
     cluster: Kvs,
     id: u64,
@@ -48,15 +48,7 @@ impl Entities for RestoreWriter {
         self.run(name, Command::from_bytes(&command)?, options).await
     }
 
-    async fn run(
-        &self,
-        name: &Arc<[u8]>,
-        command: Command,
-        options: &CallOptions,
-    ) -> Result<Answer> {
-        if command.is_query() {
-            return self.cluster.entities().run(name, command, options).await;
-        }
+    async fn run(&self, name: &Arc<[u8]>, command: Command, _: &CallOptions) -> Result<Answer> {
         // Most entities are loaded with one `Put`, and their replies with one `Add`. Both are safe to repeat, and an id would cost a row.
         let needs_id = !command.is_query()
             && !matches!(

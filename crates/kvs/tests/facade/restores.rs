@@ -274,6 +274,56 @@ mod cluster {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    async fn reads_are_refused_until_a_restore_has_loaded_their_keys() {
+        let directory = tempfile::tempdir().unwrap();
+        let (kvs, path) = (start_node(directory.path()).await, directory.path().join("zip"));
+        write(&kvs, "a/", 1).await;
+        kvs.save(&path, |_| {}).await.unwrap();
+        // The restore 7 begins, flushes, and is interrupted.
+        for request in [&[1_u8, 1, 9, 7, 0, 0][..], &[1, 1, 5, 7], &[1, 1, 3, 7]] {
+            kvs.answer_restore(request).await.unwrap();
+        }
+        let eventual = kvs::CallOptions::default().consistency(kvs::Consistency::Eventual);
+        let register = kvs.database(ONE).register::<u8>("a/hash");
+        for error in [
+            register.get().await.unwrap_err().to_string(),
+            register.with(eventual).get().await.unwrap_err().to_string(),
+            kvs.get::<u8>("a/record").await.unwrap_err().to_string(),
+            kvs.names("").try_next().await.unwrap_err().to_string(),
+            kvs.keys("").try_next().await.unwrap_err().to_string(),
+        ] {
+            assert!(error.contains("the data is incomplete"), "{error}");
+        }
+        assert_eq!(kvs.register::<u8>(kvs::internal::USERS).get().await.unwrap(), None);
+
+        kvs.restore(&path, &RestoreOptions::default().replace(true), |_| {}).await.unwrap();
+        assert_version(&kvs, "a/", 1).await;
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_restore_must_include_the_keys_of_an_interrupted_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let (kvs, path) = (start_node(directory.path()).await, directory.path().join("zip"));
+        kvs.put("a/1", &1).await.unwrap();
+        kvs.put("b/1", &1).await.unwrap();
+        kvs.save(&path, |_| {}).await.unwrap();
+        // The restore 7 of the prefix `a/` begins, and is interrupted.
+        for request in [&[1, 1, 9, 7, 0, 1, 2, b'a', b'/', 0][..], &[1, 1, 3, 7]] {
+            kvs.answer_restore(request).await.unwrap();
+        }
+        let replace = || RestoreOptions::default().replace(true);
+        for options in [replace().prefix("b/"), replace().prefix("a/1"), replace().name("a/1")] {
+            let error = kvs.restore(&path, &options, |_| {}).await.unwrap_err().to_string();
+            assert!(error.contains("the prefix 'a/' in database 0"), "{error}");
+            kvs.get::<i32>("a/1").await.unwrap_err();
+        }
+        kvs.restore(&path, &replace().prefix("a"), |_| {}).await.unwrap();
+        assert_eq!(kvs.get("a/1").await.unwrap(), Some(1));
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     async fn only_a_full_restore_of_an_archive_with_users_changes_them() {
         let directory = tempfile::tempdir().unwrap();
         let kvs = start_node(directory.path()).await;

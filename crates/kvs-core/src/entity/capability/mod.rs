@@ -32,6 +32,6 @@ mod transactions;
 
 pub use catalog::Catalog;
 pub use change_logs::ChangeLogs;
-pub use cluster::Cluster;
+pub use cluster::{Cluster, Usage};
 pub use snapshots::Snapshots;
 pub use transactions::Transactions;

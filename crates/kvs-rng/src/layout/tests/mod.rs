@@ -1,3 +1,4 @@
+mod access;
 mod bounds;
 mod bytes;
 mod changes;

@@ -27,12 +27,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
+use kvs_core::entity::capability::Usage;
 use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Begun, Changes, Held, PendingCommits, Turn, View, capability, history};
-use kvs_core::internal::RecentBuilds;
+use kvs_core::internal::{IMPORT_JOB, IMPORT_PREFIX, PULL_JOB, RecentBuilds};
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
-    Batch, CallOptions, CommandId, Dba, DbaError, EntityStore, Outcome, Result, Session,
+    Batch, CallOptions, CommandId, Database, Dba, DbaError, EntityStore, Outcome, Result, Session,
 };
 use tokio::task::coop::{consume_budget, unconstrained};
 use tokio::time::{Instant, timeout_at};
@@ -76,7 +77,7 @@ struct CommandGuard {
     applied: u64,
     until: Instant,
     session: Option<Session>,
-    /// The restore that the command belongs to.
+    /// The job that the command belongs to.
     restore: Option<u64>,
     /// Where to leave the wait for the outcome, if the command is pipelined.
     pending: Option<PendingCommits>,
@@ -157,6 +158,20 @@ impl Entities {
             return Err(timed_out());
         }
         Ok(Instant::now() + wait.min(Duration::from_secs(24 * 3600)))
+    }
+
+    /// Checks that a command may read an entity that it has locked. A load that begins later waits for the lock, or invalidates
+    /// the guard with a flush.
+    fn admit_read(&self, name: &[u8], guard: &CommandGuard) -> Result<()> {
+        self.driver.layouts.admit(name, Usage::Read, guard.restore)
+    }
+
+    /// Returns whether any query may read an entity without its lock. Otherwise the owner decides.
+    ///
+    /// A load may begin or finish during such a read, so the caller checks before and after it.
+    fn may_view(&self, name: &[u8], options: &CallOptions) -> bool {
+        let usage = Usage::Command { uses_value: true, uses_key: true, changes_redis_key: false };
+        self.driver.layouts.admit(name, usage, options.restore).is_ok()
     }
 
     fn tail(&self) -> TailRows {
@@ -252,6 +267,7 @@ impl EntityStore for Entities {
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
         self.driver.participation.clock.pass(until).await?;
         let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
+        self.admit_read(&name, &guard)?;
         match options.command {
             Some(_) => Box::pin(self.start_command(name, guard, options)).await,
             None => Ok(Begun::Turn(Turn::new(name, None, guard))),
@@ -291,11 +307,17 @@ impl EntityStore for Entities {
         let (until, slot) = (self.until(options).ok()?, CommandSlot::new(&bucket).ok()?);
         let lock = self.try_lock(name, options)?;
         let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
+        self.admit_read(name, &guard).ok()?;
         Some(Turn::new(name.clone(), None, guard))
     }
 
     fn try_header(&self, name: &[u8], options: &CallOptions) -> Option<Option<Vec<u8>>> {
-        view::try_header(&self.driver, name, options).inspect(|_| self.driver.counters.viewed())
+        if !self.may_view(name, options) {
+            return None;
+        }
+        view::try_header(&self.driver, name, options)
+            .filter(|_| self.may_view(name, options))
+            .inspect(|_| self.driver.counters.viewed())
     }
 
     fn header_of(&self, turn: &Turn) -> Option<Option<Vec<u8>>> {
@@ -364,12 +386,19 @@ impl capability::Transactions for Entities {
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
         self.driver.participation.clock.pass(until).await?;
         let participants = self.acquire_buckets(other_buckets, until).await?;
+        // Only an import locks a checkpoint.
+        let is_import = names.iter().any(|name| name.starts_with(IMPORT_PREFIX));
         let guard = CommandGuard {
             other_locks,
+            restore: match options.restore {
+                None | Some(PULL_JOB) if is_import => Some(IMPORT_JOB),
+                job => job,
+            },
             participants,
             _transaction: Some(bucket.transactions.clone()),
             ..CommandGuard::new((bucket, epoch), slot, lock, until, options)
         };
+        names.iter().try_for_each(|name| self.admit_read(name, &guard))?;
         self.start_command(name, guard, options).await
     }
 
@@ -378,13 +407,10 @@ impl capability::Transactions for Entities {
         let names = BTreeSet::from([turn.name().into(), name.clone()]);
         let Some(guard) = turn.hold_mut().downcast_mut::<CommandGuard>() else { return Ok(false) };
         self.add_participants(guard, &names).await?;
-        Ok(self
-            .driver
-            .buckets
-            .locks
-            .try_lock(name)
-            .map(|lock| guard.other_locks.push(lock))
-            .is_some())
+        let Some(lock) = self.driver.buckets.locks.try_lock(name) else { return Ok(false) };
+        self.admit_read(name, guard)?;
+        guard.other_locks.push(lock);
+        Ok(true)
     }
 
     fn submit_all(
@@ -426,7 +452,11 @@ impl capability::Transactions for Entities {
 impl capability::Snapshots for Entities {
     async fn view(&self, name: &[u8], options: &CallOptions) -> Result<Option<View>> {
         check_partition(name)?;
+        if !self.may_view(name, options) {
+            return Ok(None);
+        }
         let view = view::begin(&self.driver, name, options).await?;
+        let view = view.filter(|_| self.may_view(name, options));
         if view.is_some() {
             self.driver.counters.viewed();
         }
@@ -435,7 +465,11 @@ impl capability::Snapshots for Entities {
 
     async fn header(&self, name: &[u8], options: &CallOptions) -> Result<Option<Option<Vec<u8>>>> {
         check_partition(name)?;
+        if !self.may_view(name, options) {
+            return Ok(None);
+        }
         let header = view::header(&self.driver, name, options).await?;
+        let header = header.filter(|_| self.may_view(name, options));
         if header.is_some() {
             self.driver.counters.viewed();
         }
@@ -449,7 +483,8 @@ impl capability::Snapshots for Entities {
         if let Begun::Turn(turn) = self.begin(name.clone(), &options).await? {
             self.submit(turn, Batch::new(), Vec::new()).await?;
         }
-        snapshot::begin(&self.driver, &name).await
+        let reader = snapshot::begin(&self.driver, &name).await?;
+        self.driver.layouts.admit(&name, Usage::Read, options.restore).map(|()| reader)
     }
 
     fn pinned(&self, reader: u64) -> Arc<dyn Dba> {
@@ -463,6 +498,15 @@ impl capability::Cluster for Entities {
         let level = if since == Since::Level4 { Level::V4 } else { Level::LATEST };
         // No command runs below level 3.
         since <= Since::Level3 || self.driver.layouts.has_level(level)
+    }
+
+    fn is_open(&self, name: &[u8]) -> bool {
+        self.driver.layouts.is_open(Database::of(name))
+    }
+
+    fn admit(&self, name: &[u8], usage: Usage, turn: Option<&Turn>) -> Result<()> {
+        let guard = turn.and_then(|turn| turn.hold().downcast_ref::<CommandGuard>());
+        self.driver.layouts.admit(name, usage, guard.and_then(|guard| guard.restore))
     }
 
     fn part_of(&self, name: &[u8]) -> Option<u32> {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use kvs_core::entity::capability::Catalog;
+use kvs_core::entity::capability::{Catalog, Usage};
 use kvs_core::entity::{KeyCount, Names, Place, Survey};
 use kvs_core::internal::partition_names;
 use kvs_core::store::Heads;
@@ -46,7 +46,11 @@ impl Catalog for Entities {
         limit: usize,
         options: &CallOptions,
     ) -> Result<Names> {
-        self.driver.names(prefix, cursor, limit, self.until(options)?).await
+        // A load may begin or finish during the listing.
+        let admit = || self.driver.layouts.admit(prefix, Usage::List, options.restore);
+        admit()?;
+        let names = self.driver.names(prefix, cursor, limit, self.until(options)?).await?;
+        admit().map(|()| names)
     }
 
     async fn partitions(
@@ -67,7 +71,11 @@ impl Catalog for Entities {
         limit: usize,
         options: &CallOptions,
     ) -> Result<KeyCount> {
-        self.driver.count_keys(database, cursor, limit, self.until(options)?).await
+        let prefix = database.qualify(b"");
+        let admit = || self.driver.layouts.admit(&prefix, Usage::List, options.restore);
+        admit()?;
+        let count = self.driver.count_keys(database, cursor, limit, self.until(options)?).await?;
+        admit().map(|()| count)
     }
 
     async fn survey(&self, cursor: &Place, limit: usize) -> Result<Survey> {

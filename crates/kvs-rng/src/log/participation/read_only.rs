@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kvs_core::Result;
+use kvs_core::entity::capability::Usage;
 use tokio::time::sleep;
 
 use crate::log::Logs;
@@ -19,7 +20,7 @@ impl Driver {
 
     /// Like [`check_writes`](Self::check_writes), for a write that may belong to a restore.
     pub(crate) fn check_writer(&self, restore: Option<u64>) -> Result<()> {
-        self.layouts.current().map_or(Ok(()), |layout| layout.check_writer(restore))
+        self.layouts.admit(&[], Usage::Write, restore)
     }
 }
 

@@ -169,7 +169,9 @@ pub(super) fn needs_confirmation(
     };
     let read_only = match target.connect.is_empty() {
         true => "",
-        false => " The cluster refuses writes until the restore has finished.",
+        false => {
+            " The cluster refuses writes until the restore has finished, and may refuse reads of that data."
+        }
     };
     let replaces_users = args.replace_users || !(args.keep_users || args.is_partial());
     let users = match (replaces_users, has_users) {

@@ -1,0 +1,60 @@
+//! The states of databases.
+
+use kvs_core::Database;
+use kvs_core::entity::capability::Usage;
+use kvs_core::internal::MOVE_JOB;
+
+use super::*;
+
+const ONE: Database = Database::new(1).unwrap();
+
+fn set(layout: &Layout, next: DatabaseStates, job: Option<u64>) -> Result<Layout, LayoutError> {
+    layout.with_states(&StateChange { expected: layout.states().clone(), next, job })
+}
+
+#[test]
+fn the_states_keep_their_bytes_and_need_level_5() {
+    let open = ring_of(1, 4, quorum("1,1,1")).with_level(Level::V5);
+    let next = open.states().with(Database::ZERO, DatabaseState::Moved { to: ONE });
+    assert!(set(&open.clone().with_level(Level::V4), next.clone(), None).is_err());
+    let moved = set(&open, next, None).unwrap();
+    assert!(moved.encode().ends_with(&[5, 1, 1, 0, 2, 1, 0]));
+    assert_eq!(Layout::decode(&moved.encode()).unwrap(), moved);
+}
+
+#[test]
+fn only_a_restore_uses_the_keys_that_it_loads() {
+    let restore = Saver { id: 7, name: Saver::restore_name("kvs", true), absent: BTreeSet::new() };
+    let blocked = ring_of(1, 4, quorum("1,1,1")).apply(&Change::Stop(restore)).unwrap();
+    let next = blocked.states().with_loading(Some(Loading::Prefix(b"a/".to_vec())));
+    assert!(set(&blocked, next.clone(), Some(6)).is_err());
+    let loading = set(&blocked, next, Some(7)).unwrap();
+    assert!(loading.encode().ends_with(b"\0\x01\x01\x02a/"));
+    let finished = loading.apply(&Change::Resume { saver: 7 }).unwrap();
+    for (name, usage, is_admitted) in [
+        (b"a/1".to_vec(), Usage::Read, false),
+        (b"a".to_vec(), Usage::Read, true),
+        (b"a".to_vec(), Usage::List, false),
+        (b"b".to_vec(), Usage::List, true),
+        (b"b".to_vec(), Usage::Write, false),
+        (ONE.qualify(b"a/1"), Usage::Read, true),
+    ] {
+        assert_eq!(loading.admit(&name, usage, None).is_ok(), is_admitted, "{name:?} {usage:?}");
+        loading.admit(&name, usage, Some(7)).unwrap();
+        finished.admit(&name, usage, None).unwrap();
+    }
+}
+
+#[test]
+fn a_move_that_is_over_changes_neither_keys_nor_states() {
+    let open = ring_of(1, 4, quorum("1,1,1")).with_level(Level::V5);
+    let next = open.states().with(Database::ZERO, DatabaseState::Moving { to: ONE });
+    let change = StateChange { expected: open.states().clone(), next, job: None };
+    let moving = open.with_states(&change).unwrap();
+    assert!(moving.encode().ends_with(&[1, 1, 0, 3, 1, 0]));
+    moving.admit(b"", Usage::Write, Some(MOVE_JOB)).unwrap();
+    let next = moving.states().with(Database::ZERO, DatabaseState::Open);
+    let reopened = set(&moving, next, None).unwrap();
+    assert!(reopened.admit(b"", Usage::Write, Some(MOVE_JOB)).is_err());
+    assert!(reopened.with_states(&change).is_err());
+}
