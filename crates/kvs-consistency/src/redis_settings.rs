@@ -34,7 +34,9 @@ impl RedisSettings {
 
     /// Decodes the register's value.
     pub fn decode(stored: Option<&Raw>) -> Result<Self> {
-        stored.map_or(Ok(Self::default()), |Raw(bytes)| Self::from_bytes(bytes))
+        let all = stored.map_or(Ok(Self::default()), |Raw(bytes)| Self::from_bytes(bytes))?;
+        // The two highest bits hold the state of database 0.
+        Ok(Self { notifications: all.notifications & (u16::MAX >> 2), ..all })
     }
 
     /// Encodes the register's value.

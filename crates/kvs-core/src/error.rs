@@ -344,7 +344,8 @@ pub enum DbaError {
         by: String,
     },
 
-    /// A restore is replacing the ring's data, or was interrupted. Not applied; retryable once a restore has finished.
+    /// A restore is replacing the ring's data, or was interrupted, or a move is filling the database. Not applied; retryable
+    /// once that has finished.
     #[error("{reason}; nothing was changed")]
     Restoring {
         /// The state of the restore, and what to do.

@@ -79,6 +79,7 @@ mod listener;
 mod max_age;
 mod memory_budget;
 mod middleware;
+mod moved_keys;
 mod openapi;
 mod operation;
 mod origin;

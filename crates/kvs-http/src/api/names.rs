@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 
 use crate::auth::Caller;
 use crate::cursor::Cursor;
+use crate::moved_keys::check_not_moved;
 use crate::parameter::TIME_MS_MAX;
 use crate::request::{Parameters, Path, Store, WriteOptions};
 use crate::response::{ApiError, ApiResult, Json, NoContent};
@@ -92,11 +93,16 @@ fn decode_cursor(Cursor(bytes): Cursor) -> Result<Place, ApiError> {
     Ok(Place { part: u32::from_be_bytes(*part), after: after.to_vec() })
 }
 
+/// Returns the error for an entity that doesn't exist in the database of `kvs`.
+async fn missing(kvs: &Kvs, name: &str) -> ApiError {
+    check_not_moved(kvs.entities(), name).await.map_or_else(ApiError::from, |()| not_found(name))
+}
+
 /// Returns the type of an entity.
 async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Entity>> {
     match kvs.type_of(&name).await? {
         Some(kind) => Ok(Json(Entity { name, kind })),
-        None => Err(not_found(&name)),
+        None => Err(missing(&kvs, &name).await),
     }
 }
 
@@ -104,14 +110,14 @@ async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Enti
 async fn delete(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<NoContent> {
     match kvs.entities().remove(&*name, &CallOptions::default()).await? {
         true => Ok(NoContent),
-        false => Err(not_found(&name)),
+        false => Err(missing(&kvs, &name).await),
     }
 }
 
 /// Returns an entity's TTL.
 async fn ttl(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Ttl>> {
     let lifetime = kvs.entities().lifetime(&*name, &CallOptions::default()).await?;
-    let lifetime = lifetime.ok_or_else(|| not_found(&name))?;
+    let Some(lifetime) = lifetime else { return Err(missing(&kvs, &name).await) };
     let ttl_ms = lifetime.left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
     Ok(Json(Ttl { expires_at_ms: lifetime.end_ms, ttl_ms }))
 }

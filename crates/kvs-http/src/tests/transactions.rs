@@ -301,3 +301,27 @@ async fn retry(at: &Listening, key: u32, request: &Value) -> (u16, String) {
     }
     panic!("{request} keeps failing");
 }
+
+#[tokio::test]
+async fn a_moved_database_calls_no_key_missing() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
+    config.node.hashing = Some(Hashing::new(32, 16).unwrap());
+    let kvs = Kvs::cluster(config).await.unwrap();
+    let at = serve(app(&kvs), None);
+    let (node, to) = (kvs.node().unwrap(), Database::new(1).unwrap());
+    let (seen, moved) = (node.layout().unwrap(), kvs::cluster::DatabaseState::Moved { to });
+    node.set_states(&seen, seen.states().with(Database::ZERO, moved)).await.unwrap();
+    for (method, url, request) in [
+        ("post", PATH, body(r#"{"increment":{"key":"coins","by":1}}"#)),
+        ("post", PATH, body(r#"{"check":{"key":"coins","exists":false}}"#)),
+        ("post", PATH, body(r#"{"delete":{"key":"coins"}}"#)),
+        ("get", "/v1/names/coins", String::new()),
+        ("delete", "/v1/names/coins", String::new()),
+    ] {
+        let (status, error) = ask_json(&at, method, url, &request).await;
+        assert!(error.to_string().contains("has moved to database 1"), "{request}: {error}");
+        // With a step, clients would conclude that no earlier attempt was applied either.
+        assert_eq!((status, error.get("step")), (400, None), "{error}");
+    }
+}

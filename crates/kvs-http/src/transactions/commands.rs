@@ -14,6 +14,7 @@ use super::steps::{
     ExpireStep, IncrementStep, MemberStep, Part, PutEntryStep, PutRecordStep, SetFieldsStep,
     SetStep, Step, StepCount, StepResult, StepSum, StepValue, SubmitStep, not_removable,
 };
+use crate::moved_keys::check_not_moved;
 use crate::response::ApiResult;
 use crate::table_records;
 
@@ -80,7 +81,13 @@ pub(super) async fn run(
             count(board::query::board(entities, key, None).remove(member).await?)
         }
         Step::Remove(target) => count(remove(entities, key, target.part()?).await?),
-        Step::Delete(_) => count(entities.remove(key, &options).await?),
+        Step::Delete(_) => {
+            let existed = entities.remove(key, &options).await?;
+            if !existed {
+                Box::pin(check_not_moved(entities, key)).await?;
+            }
+            count(existed)
+        }
         Step::Expire(ExpireStep { ttl_ms, .. }) => {
             count(entities.expire(key, after(*ttl_ms), ExpiryCondition::Always, &options).await?)
         }

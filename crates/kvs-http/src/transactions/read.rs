@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::steps::{Part, invalid};
 use crate::error::{ErrorCode, LOADING};
+use crate::moved_keys::check_not_moved;
 use crate::response::{ApiError, ApiResult};
 use crate::table_records;
 
@@ -47,6 +48,7 @@ impl Reader {
     pub(super) async fn type_of(&self, key: &str) -> ApiResult<Option<String>> {
         match self.entities.type_of(key).await? {
             Some(kind) if kind == LOADING => Err(ApiError::restoring(key)),
+            None => Ok(Box::pin(check_not_moved(&self.entities, key)).await.map(|()| None)?),
             kind => Ok(kind),
         }
     }

@@ -175,7 +175,7 @@ impl Batch {
         let unchanged = self.unchanged.iter();
         let unchanged: Unchanged =
             unchanged.map(|(Bytes(key), watched)| (key.as_slice().into(), *watched)).collect();
-        let entities = server.kvs.entities();
+        let entities = server.stored_keys();
         let mut names: Vec<_> = self.declared();
         names.extend(undeclared.iter().cloned());
         let begun = entities.transaction_on_demand(names, &unchanged, options).await;

@@ -136,7 +136,7 @@ async fn advance_session(
 ) -> Result<(), DbaError> {
     if options.session.is_some() {
         let options = options.clone().consistency(Consistency::Linearizable);
-        let seen = server.kvs.entities().run(&first.into(), Command::TypeOf, &options).await?;
+        let seen = server.stored_keys().run(&first.into(), Command::TypeOf, &options).await?;
         let _: Option<String> = seen.take()?;
     }
     Ok(())

@@ -54,6 +54,9 @@ pub(crate) struct Call {
     pub(crate) interruption: OnceLock<ErrorReply>,
     /// If the handler doesn't wait for its commits: those, and the executor that collects them.
     pub(crate) pipelined: Option<(PendingCommits, Executor)>,
+    /// For a job's write outside a transaction: the name of its checkpoint if it is an import, and the executor of its calls.
+    /// Both identify the job to a database that refuses other clients.
+    pub(crate) job: Option<Box<(Option<Vec<u8>>, Executor)>>,
     /// The id of a pop, if the pipeline has chosen it.
     pub(crate) pop_id: Option<CommandId>,
     /// Whether an earlier attempt with that id may have been applied.
@@ -88,6 +91,7 @@ impl Call {
             blocking_request: None,
             interruption: OnceLock::new(),
             pipelined: None,
+            job: None,
             pop_id: None,
             is_repeated: false,
             stores_empty_pop: false,
@@ -131,6 +135,7 @@ impl Call {
         self.transaction
             .as_ref()
             .or(pipelined)
+            .or(self.job.as_deref().map(|(_, executor)| executor))
             .unwrap_or_else(|| self.server.database(self.database))
     }
 

@@ -7,8 +7,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use kvs::cluster::Level;
 use kvs::entities::Executor;
 use kvs::env::Env;
+use kvs::internal::{MovePhase, PULL_JOB, for_job};
 use kvs::{CallOptions, Database, Kvs};
 use kvs_frontend::access::tls::Tls;
 use kvs_frontend::access::users::Users;
@@ -62,6 +64,8 @@ pub(crate) struct Server {
     pub(crate) stop: watch::Sender<bool>,
     /// The view of each database, by number.
     databases: Vec<Executor>,
+    /// The same during a move, whose target admits only the commands that have pulled their keys.
+    pulling: Vec<Executor>,
 }
 
 impl Server {
@@ -93,6 +97,9 @@ impl Server {
             caches: Caches::new(&env),
             discovery: Discovery::default(),
             stop: watch::Sender::new(false),
+            pulling: Database::all()
+                .map(|it| for_job(&kvs.entities().database(it), PULL_JOB))
+                .collect(),
             databases: Database::all().map(|it| kvs.entities().database(it)).collect(),
             kvs,
             env,
@@ -122,7 +129,24 @@ impl Server {
 
     /// Returns the executor for the keys of `database`. That of database 0 also takes stored names.
     pub(crate) fn database(&self, database: Database) -> &Executor {
-        self.databases.get(usize::from(database.number())).unwrap_or(self.kvs.entities())
+        // Typed clients reach all databases through database 0, and pull no keys.
+        let views =
+            if !database.is_zero() && self.pulls() { &self.pulling } else { &self.databases };
+        views.get(usize::from(database.number())).unwrap_or(self.kvs.entities())
+    }
+
+    /// Returns the executor for the stored names of a Redis command's keys.
+    pub(crate) fn stored_keys(&self) -> &Executor {
+        self.pulling.first().filter(|_| self.pulls()).unwrap_or(self.kvs.entities())
+    }
+
+    /// Returns whether this node knows of an unfinished move of database 0.
+    pub(crate) fn is_moving(&self) -> bool {
+        self.settings.get().is_some_and(|it| it.phase != MovePhase::Idle)
+    }
+
+    fn pulls(&self) -> bool {
+        self.is_moving() && self.kvs.node().is_some_and(|node| node.has_level(Level::V5))
     }
 
     /// Returns this node's zone, if it has one.

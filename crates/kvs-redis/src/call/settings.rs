@@ -6,9 +6,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use kvs::cluster::{Level, OwnerCallError, Unready};
+use kvs::cluster::{DatabaseState, Level, OwnerCallError, Unready};
 use kvs::env::Background;
 use kvs::internal::key_events::{Subscription, Topic};
+use kvs::internal::states::{self, StoredSettings};
 use kvs::internal::{MovePhase, REDIS_SETTINGS, RedisSettings};
 use kvs::{CallOptions, Consistency, Database, DbaError, Raw};
 use kvs_frontend::cluster::may_exist;
@@ -63,16 +64,28 @@ impl Server {
                 sleep(if is_confirmed { POLL_INTERVAL } else { RETRY_INTERVAL }).await;
                 if let Err(error) = server.refresh_settings().await {
                     tracing::debug!(%error, "cannot read the Redis settings");
+                } else if let Err(error) = server.reconcile_states().await {
+                    tracing::debug!(%error, "cannot update the state of a database");
                 }
             }
         }))
+    }
+
+    /// Makes the layout agree with the stored data, which a standby or an interrupted restore changes without a job's help.
+    async fn reconcile_states(&self) -> Result<(), DbaError> {
+        if !self.database_0().is_zero()
+            || states::of(&self.kvs, Database::ZERO) != DatabaseState::Open
+        {
+            states::apply_stored(&self.kvs).await?;
+        }
+        Ok(())
     }
 
     /// Applies `edit` to the stored settings atomically. Returns once the reachable nodes use the result.
     pub(crate) async fn change_settings(
         self: &Arc<Self>,
         operation: &'static str,
-        edit: impl Fn(&mut RedisSettings) -> CommandResult + Sync,
+        edit: impl Fn(&mut StoredSettings) -> CommandResult + Sync,
     ) -> CommandResult {
         if self.strings == RedisStrings::Ring {
             return Err(ordering::unavailable(operation));
@@ -92,7 +105,7 @@ impl Server {
 
     async fn store_settings(
         &self,
-        edit: &(impl Fn(&mut RedisSettings) -> CommandResult + Sync),
+        edit: &(impl Fn(&mut StoredSettings) -> CommandResult + Sync),
     ) -> Result<CommandResult, DbaError> {
         let transaction = self
             .kvs
@@ -100,7 +113,7 @@ impl Server {
             .transaction([RedisSettings::NAME.to_vec()], &CallOptions::default())
             .await?;
         let register = transaction.register::<Raw>(RedisSettings::NAME);
-        let mut settings = RedisSettings::decode(register.get().await?.as_ref())?;
+        let mut settings = StoredSettings::decode(register.get().await?.as_ref())?;
         if let Err(refusal) = edit(&mut settings) {
             return Ok(Err(refusal));
         }
@@ -122,13 +135,6 @@ impl Server {
                 Ok(stored) => has_same_database(stored),
                 Err(error) => matches!(error, OwnerCallError::NoRegion { .. }),
             })
-    }
-
-    /// Returns whether this node has the lowest id of those whose Redis ports respond.
-    pub(crate) async fn is_first_port(&self) -> bool {
-        let copies: Vec<_> = REDIS_SETTINGS.fetch(&self.kvs).collect().await;
-        let own = self.kvs.node().map(|node| node.id());
-        !copies.iter().any(|(peer, _)| Some(*peer) < own)
     }
 
     /// Reads the stored settings, and applies them on this node.
@@ -186,7 +192,7 @@ impl Server {
         settings: RedisSettings,
     ) {
         let has_new_database = self.database_0() != settings.database;
-        let was_moving = self.settings.get().is_some_and(|it| it.phase != MovePhase::Idle);
+        let was_moving = self.is_moving();
         self.settings.set(Some(settings));
         // A key that has expired doesn't move, and from now on its event belongs to the real database 0.
         let flags = Flags(settings.notifications);

@@ -73,6 +73,8 @@ async fn load(call: &mut Call, request: Request) -> CommandResult {
         && call.transaction.is_none()
     {
         Box::pin(call.server.refresh_all()).await;
+        // The entities are loaded, so a failure is left to the next poll of the settings.
+        let _ = kvs::internal::states::apply_stored(&call.server.kvs).await;
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use futures_util::TryStreamExt;
 use futures_util::future::join_all;
 use kvs::Database;
+use kvs::internal::states::{self, Access, StoredSettings};
 use kvs::internal::{MovePhase, REDIS_SETTINGS, RedisSettings};
 
 use super::backpressure::{assert_reply, connect};
@@ -204,6 +205,65 @@ async fn a_replacing_restore_from_before_the_move_serves_database_0_again() {
     let options = kvs::archive::RestoreOptions::default().replace(true);
     ring.nodes[0].restore(&path, &options, |_| {}).await.unwrap();
     assert_eq!(raw.run("GET wallet; RING.DATABASE").await, bulk("100") + "*2\r\n:0\r\n:0\r\n");
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_moved_database_refuses_other_clients_until_it_is_reopened() {
+    let ring = Ring::start::<1>().await;
+    let (kvs, mut raw) = (&ring.nodes[0], Raw::connect(&ring.ports[0]).await);
+    raw.prepare("SET wallet 100").await;
+    move_keys(&ring.ports[0]).await;
+    let transaction = kvs.entities().transaction(["other"], &Default::default()).await.unwrap();
+    for error in [
+        kvs.increment("wallet", 5).await.unwrap_err().to_string(),
+        kvs.register::<i64>("wallet").get().await.unwrap_err().to_string(),
+        transaction.register::<i64>("other").set(&1).await.unwrap_err().to_string(),
+    ] {
+        assert!(error.contains("has moved to database 1"), "{error}");
+    }
+    drop(transaction);
+    kvs.put("record", &1).await.unwrap();
+    raw.prepare("FILE.PUT photos cat v").await;
+
+    raw.prepare("RING.DATABASE 1").await;
+    assert_eq!(kvs.increment("wallet", 5).await.unwrap(), 5);
+    assert_eq!(raw.run("GET wallet").await, bulk("100"));
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_target_serves_only_redis_clients_until_all_keys_have_arrived() {
+    let mut ring = Ring::start::<1>().await;
+    ring.nodes[0].increment("wallet", 100).await.unwrap();
+    Raw::connect(&ring.ports[0]).await.prepare("MSET a 1 b 2").await;
+    let mut raw = start_slow_move(&mut ring).await;
+    let kvs = &ring.nodes[0];
+    let ports = kvs.redis_settings().await.unwrap();
+    let stored = StoredSettings { ports, access: Access::Moving }.encode().unwrap();
+    assert_eq!(stored.0, [1, 1, 1, 2, 0x80, 0x80, 1]);
+    kvs.entities().register::<kvs::Raw>(RedisSettings::NAME).set(&stored).await.unwrap();
+    states::apply_stored(kvs).await.unwrap();
+
+    let target = kvs.database(ports.database);
+    for error in [
+        target.increment("wallet", 5).await.unwrap_err().to_string(),
+        target.register::<i64>("wallet").get().await.unwrap_err().to_string(),
+        target.entities().type_of("wallet").await.unwrap_err().to_string(),
+        target
+            .entities()
+            .remove(b"wallet".as_slice(), &Default::default())
+            .await
+            .unwrap_err()
+            .to_string(),
+        target.entities().names("").try_next().await.unwrap_err().to_string(),
+    ] {
+        assert!(error.contains("are moving to database 1"), "{error}");
+    }
+    assert_eq!(raw.run("INCR a; EXISTS new").await, ":2\r\n:0\r\n");
+    assert!(raw.run("MULTI; INCR b; EXEC").await.ends_with(":3\r\n"));
+    let _port = finish_move(&ring).await;
+    assert_eq!(target.increment("wallet", 5).await.unwrap(), 105);
     ring.stop().await;
 }
 

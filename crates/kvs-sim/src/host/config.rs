@@ -53,6 +53,7 @@ pub(super) fn config(
     config.allow_weak_quorum = true;
     config.saver_silence = SAVER_SILENCE;
     config.zone = world.scenario.zone_of(index);
+    config.level = world.scenario.level;
     if world.scenario.operations.contains(&Operation::Upgrade) {
         config.level = Level::OLDEST_SERVED;
     }

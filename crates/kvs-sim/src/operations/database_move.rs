@@ -8,6 +8,7 @@ use kvs_core::Database;
 use super::{POLL_MS_MAX, Steps, expect};
 use crate::probes::Probed;
 use crate::redis::{Reply, ask};
+use crate::retry::eventually;
 use crate::workloads::Context;
 
 const TARGET: u8 = 1;
@@ -19,6 +20,19 @@ pub(super) struct Move;
 
 fn keys() -> impl Iterator<Item = String> {
     (0..KEYS).map(|n| format!("ballast/{n}"))
+}
+
+/// Reopens database 0, which the drills use.
+pub(crate) async fn reopen_database_0(context: Context) -> Probed {
+    if context.redis.is_none() {
+        return Ok(());
+    }
+    let context = &context;
+    eventually(|| async move {
+        let replies = ask(context, 0, [format!("RING.DATABASE {TARGET}")]).await?;
+        expect("errors", replies.iter().find(|it| matches!(it, Reply::Error(_))), None)
+    })
+    .await
 }
 
 #[async_trait(?Send)]

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use kvs_rng::layout::Level;
+
 use super::Rule;
 use crate::big_bucket;
 use crate::disk::{DiskFault, Room};
@@ -111,7 +113,10 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         }
         Rule::LimitsAbort => with_workload("redis-limits", &[]),
         Rule::LostWatches => with_workload("rescoring", &[]),
-        Rule::ClosingsWait => with_workload("redis-closings", &[Operation::Move]),
+        // From level 5 on, the state of the database refuses such a closing too.
+        Rule::ClosingsWait => {
+            Scenario { level: Level::V4, ..with_workload("redis-closings", &[Operation::Move]) }
+        }
         // The layout changes while a disk is full.
         Rule::Patience => {
             let faults = vec![

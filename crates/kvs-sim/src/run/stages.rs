@@ -2,6 +2,7 @@
 
 use super::{Driver, expiry};
 use crate::check::{Observed, Violation};
+use crate::operations::reopen_database_0;
 use crate::probes::Probe;
 use crate::shipping::View;
 use crate::world::{Phase, ROUNDS, World};
@@ -49,6 +50,9 @@ impl Driver<'_> {
         self.check_latest_replays(&[View::Current, View::OldestBase])?;
         self.check_earlier_replays()?;
         if self.world.scenario.drill.is_some() {
+            if !self.world.scenario.home().is_zero() {
+                self.probe(Probe::in_context(reopen_database_0), "a moved database reopens")?;
+            }
             self.drill()?;
             self.check_latest_replays(&[View::Current])?;
         }

@@ -16,7 +16,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use kvs_core::internal::simulated::Limits;
-use kvs_rng::layout::Quorum;
+use kvs_rng::layout::{Level, Quorum};
 
 use crate::operations::Operation;
 use crate::random::Draw;
@@ -77,6 +77,8 @@ pub struct Scenario {
     pub late_stores: bool,
     /// Whether entity logs are so short that a briefly absent node needs a snapshot.
     pub short_logs: bool,
+    /// The feature level of the ring, unless an upgrade is among the operations.
+    pub level: Level,
     /// The drill that follows the final reads, if any.
     pub drill: Option<Drill>,
     /// The names of the [workloads] that run besides records, entities and boards.
@@ -163,6 +165,7 @@ impl Scenario {
             only: None,
             late_stores: false,
             short_logs,
+            level: Level::LATEST,
             drill: Drill::draw(seed, zones),
             workloads: workloads::of_seed(seed),
             operations: Vec::new(),
@@ -191,6 +194,7 @@ impl Scenario {
             only: None,
             late_stores: false,
             short_logs: false,
+            level: Level::LATEST,
             drill: None,
             workloads: Vec::new(),
             operations: Vec::new(),

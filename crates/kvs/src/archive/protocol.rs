@@ -160,6 +160,7 @@ mod node {
                 Request::Finish { id } => {
                     // No write may use the settings from before the restore.
                     self.refresh_redis_ports().await;
+                    crate::internal::states::apply_stored(self).await?;
                     node.finish_restore(id).await.map_err(of_layout)?;
                 }
                 Request::Interrupt { id } => node.interrupt_restore(id).await.map_err(of_layout)?,

@@ -177,6 +177,11 @@ impl Kvs {
             true => store.replace_with(path, &plan, pages).await?,
             false => store.load_selected(&plan, pages, false).await?,
         };
+        // A node does this itself for a client, and before it finishes a replacing restore.
+        #[cfg(feature = "cluster")]
+        if plan.has_redis_settings && !options.replace {
+            crate::internal::states::apply_stored(&store).await.map_err(halfway)?;
+        }
         let mut report = RestoreReport {
             rows: loaded.rows,
             users: None,

@@ -303,3 +303,29 @@ async fn a_standby_follows_ranks_files_and_records_and_starts_again_after_a_gap(
     assert!(file("final").await.is_err());
     assert_eq!(nodes[2].increment("bank", 1).await.unwrap(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_moved_database_stays_closed_after_a_promotion_and_a_restore() {
+    let primary = Primary::start().await;
+    let (kvs, archive) = (&primary.kvs, primary.dir().join("moved.zip"));
+    // The settings after a move to database 1.
+    let moved = Raw(vec![1, 1, 1, 0, 0x80, 0x80, 2]);
+    kvs.entities().register::<Raw>(kvs::internal::RedisSettings::NAME).set(&moved).await.unwrap();
+    kvs.save(&archive, |_| {}).await.unwrap();
+    primary.add_base("base").await;
+
+    let mut copies = vec![start_node(&primary.dir().join("standby")).await];
+    let (standby, _tasks) = primary.standby(&copies).await;
+    primary.caught_up(&standby).await;
+    until("the promotion", async || standby.promote(None).await.unwrap().is_some()).await;
+    for replaces in [false, true] {
+        let copy = start_node(&primary.dir().join(replaces.to_string())).await;
+        let options = kvs::archive::RestoreOptions::default().replace(replaces);
+        copy.restore(&archive, &options, |_| {}).await.unwrap();
+        copies.push(copy);
+    }
+    for copy in copies {
+        let error = copy.increment("wallet", 5).await.unwrap_err();
+        assert!(error.to_string().contains("has moved to database 1"), "{error}");
+    }
+}

@@ -4,22 +4,24 @@
 //! while one node moves the others. So a key never changes in its new database while the old copy exists, and every step can be
 //! repeated after a failure.
 //!
-//! The phases are stored in the ring's Redis settings:
-//!
-//! 1. **Draining.** Each node finishes its commands in database 0 (`call/settings.rs`). If a member doesn't confirm
-//!    that, the move is cancelled.
-//! 2. **Moving.** `connection/database_0.rs` pulls a request's keys before it runs, and `batch/script_host.rs` pulls
-//!    those that a script hasn't declared.
+//! The [`Mover`] advances the phases. In the first, each node finishes its commands in database 0 (`call/settings.rs`).
+//! Then `connection/database_0.rs` pulls a request's keys before it runs, and `batch/script_host.rs` pulls those that a script
+//! hasn't declared.
 
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
+use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use kvs::entities::Executor;
 use kvs::env::{Background, Backoff};
+use kvs::internal::jobs::{MovePort, Mover};
+use kvs::internal::states::{self, Access, StoredSettings};
 use kvs::internal::{MovePhase, RedisSettings, StoredReplies};
 use kvs::limits::{PARTITION_BYTES_MAX, check_partition};
-use kvs::{Database, DbaError, Files};
+use kvs::{Database, DbaError, Files, Outcome};
 use kvs_frontend::access::is_internal;
 use kvs_frontend::access::users::{Denied, User};
 use kvs_frontend::cluster::is_standby;
@@ -38,7 +40,7 @@ const DISPLACED: &[u8] = b"\xffkvs/displaced/";
 const CONCURRENCY: usize = 32;
 /// How long the move of one key is retried.
 const RETRY_MAX: Duration = Duration::from_secs(3);
-/// The pause after a failed step, and between checks whether this node has to continue a move.
+/// The pause between checks whether a standby was promoted.
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// `RING.DATABASE [index [MOVE]]`. Replies with the database, and with 1 while keys are moving.
@@ -76,7 +78,8 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
         return refuse("an import is unfinished", "Let it finish, or run `kvs import --finish`");
     }
     let has_keys = moves && server.database(database).names(b"").try_next().await?.is_some();
-    let edit = |settings: &mut RedisSettings| {
+    let edit = |stored: &mut StoredSettings| {
+        let settings = &mut stored.ports;
         if settings.phase != MovePhase::Idle {
             let is_same = settings.database == database;
             return if is_same {
@@ -97,9 +100,14 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
         }
         settings.database = database;
         settings.phase = if moves { MovePhase::Draining } else { MovePhase::Idle };
+        stored.access = Access::Open;
         Ok(())
     };
-    server.change_settings(OPERATION, edit).await
+    server.change_settings(OPERATION, edit).await?;
+    if !moves {
+        states::apply_stored(&server.kvs).await?;
+    }
+    Ok(())
 }
 
 /// Returns whether `request` uses keys that it doesn't name, and so has to wait until all keys have moved.
@@ -127,7 +135,7 @@ pub(crate) async fn pull(
     target: Database,
     keys: Vec<Vec<u8>>,
 ) -> CommandResult {
-    move_all(&server, target, stream::iter(keys).map(Ok)).await
+    move_all(&server, server.database(target), stream::iter(keys).map(Ok)).await
 }
 
 /// Returns the database that now has `keys`, which a command used in `database` before any move.
@@ -148,7 +156,7 @@ pub(crate) async fn follow(
 
 async fn move_all(
     server: &Arc<Server>,
-    target: Database,
+    target: &Executor,
     keys: impl Stream<Item = Result<Vec<u8>, DbaError>>,
 ) -> CommandResult {
     let moving = keys.map(|key| async move {
@@ -159,7 +167,7 @@ async fn move_all(
                 return Err(error);
             }
             if !backoff.wait_within(started, RETRY_MAX).await {
-                let (key, error) = (shown(&key), error.text());
+                let (key, target, error) = (shown(&key), target.selected(), error.text());
                 return Err(ErrorReply::unavailable(format!(
                     "cannot move the key '{key}' to database {target}: {error}"
                 )));
@@ -172,7 +180,8 @@ async fn move_all(
     failures.take(CONCURRENCY).fold(Ok(()), |all, moved| ready(all.and(moved))).await
 }
 
-async fn move_key(server: &Arc<Server>, target: Database, key: &[u8]) -> CommandResult {
+async fn move_key(server: &Arc<Server>, executor: &Executor, key: &[u8]) -> CommandResult {
+    let target = executor.selected();
     let can_move = !key.is_empty()
         && !is_internal(key)
         && !Database::is_reserved(key)
@@ -189,7 +198,8 @@ async fn move_key(server: &Arc<Server>, target: Database, key: &[u8]) -> Command
         if is_standby(&server.kvs) {
             return Err(still_moving());
         }
-        let call = Call::new(server.clone(), None, Protocol::Resp2, target, User::full());
+        let mut call = Call::new(server.clone(), None, Protocol::Resp2, target, User::full());
+        call.job = Some(Box::new((None, executor.clone())));
         let moved = target.qualify(key);
         if !move_stored(&call, key, moved.clone()).await?
             && !remove_if_copied(&call, key, moved).await?
@@ -224,77 +234,59 @@ async fn displace(call: &Call, key: &[u8]) -> CommandResult {
     Ok(())
 }
 
-/// Runs the steps of any move while this node is the [first port](Server::is_first_port), until the result is dropped.
+/// Takes part in every move, until the result is dropped.
 pub(crate) fn run_moves(server: Arc<Server>) -> Background {
+    let mover = Mover::new(&server.kvs, Box::new(Port(server.clone())));
     Background::run(async move {
         loop {
             server.settings.until(|it| it.phase != MovePhase::Idle).await;
             // A standby gets the primary's steps, and continues the move after a promotion.
-            if !is_standby(&server.kvs) && server.is_first_port().await {
-                let Err(error) = step(&server).await else { continue };
-                tracing::warn!(
-                    error = error.text(),
-                    "cannot move the keys of database 0; retrying"
-                );
+            if is_standby(&server.kvs) {
+                sleep(PAUSE).await;
+            } else {
+                mover.run().await;
             }
-            sleep(PAUSE).await;
         }
     })
 }
 
-/// Completes the current phase of a move.
-async fn step(server: &Arc<Server>) -> CommandResult {
-    server.refresh_settings().await?;
-    let RedisSettings { database, phase, .. } = server.known_settings()?;
-    let next = match phase {
-        MovePhase::Idle => (database, phase),
-        MovePhase::Draining if uses_database_0_or(&server.kvs, database).await? => {
-            tracing::warn!("an import has started, so the keys of database 0 are not moved");
-            (Database::ZERO, MovePhase::Idle)
-        }
-        MovePhase::Draining if drain_all(server).await => (database, MovePhase::Moving),
-        MovePhase::Draining => {
-            tracing::warn!("a member doesn't respond, so the keys of database 0 are not moved");
-            (Database::ZERO, MovePhase::Idle)
-        }
-        MovePhase::Moving => {
-            let passes = async {
-                // The second pass finds the keys that a restore has brought back during the first.
-                for _ in 0..2 {
-                    let keys = server.database(Database::ZERO).names(b"").map_ok(|it| it.name);
-                    move_all(server, database, keys.boxed()).await?;
-                }
-                Ok::<_, ErrorReply>(())
-            };
-            // A restore may also bring back other settings.
-            let replaced = server.settings.until(|it| (it.database, it.phase) != (database, phase));
-            tokio::select! {
-                biased;
-                moved = passes => moved?,
-                () = replaced => return Ok(()),
-            }
-            tracing::info!(%database, "moved the keys of database 0");
-            (database, MovePhase::Idle)
-        }
-    };
-    let advance = |settings: &mut RedisSettings| {
-        if (settings.database, settings.phase) == (database, phase) {
-            (settings.database, settings.phase) = next;
-        }
-        Ok(())
-    };
-    server.change_settings(OPERATION, advance).await
-}
+struct Port(Arc<Server>);
 
-/// Returns whether all members have stopped using database 0.
-async fn drain_all(server: &Arc<Server>) -> bool {
-    // A node that has just joined may have read the settings before the move began.
-    if let Some(node) = server.kvs.node()
-        && !node.catch_up_layout().await
-    {
-        return false;
+#[async_trait]
+impl MovePort for Port {
+    fn is_moving(&self) -> bool {
+        self.0.is_moving()
     }
-    server.refresh_all().await
+
+    async fn refresh_all(&self) -> bool {
+        self.0.refresh_all().await
+    }
+
+    async fn is_importing(&self, target: Database) -> Result<bool, DbaError> {
+        uses_database_0_or(&self.0.kvs, target).await
+    }
+
+    async fn pull(
+        &self,
+        target: &Executor,
+        keys: BoxStream<'static, Result<Vec<u8>, DbaError>>,
+    ) -> Result<(), DbaError> {
+        let (server, current) = (&self.0, (target.selected(), MovePhase::Moving));
+        server.refresh_settings().await?;
+        // A restore may bring back other settings.
+        let replaced = server.settings.until(|it| (it.database, it.phase) != current);
+        let moved = tokio::select! {
+            biased;
+            () = replaced => Err("the settings have changed".to_owned()),
+            moved = move_all(server, target, keys) => moved.map_err(|it| it.text().to_owned()),
+        };
+        moved.map_err(|reason| DbaError::Ring {
+            operation: OPERATION,
+            reason,
+            outcome: Outcome::Unknown,
+            is_retryable: true,
+        })
+    }
 }
 
 fn is_query(request: &Request) -> bool {

@@ -120,7 +120,7 @@ async fn set(call: &mut Call, pairs: &[Vec<u8>]) -> CommandResult {
             settings.notifications = flags;
             Ok(())
         };
-        call.server.change_settings(NOTIFICATIONS, edit).await?;
+        call.server.change_settings(NOTIFICATIONS, |stored| edit(&mut stored.ports)).await?;
     }
     let slow_log = &call.server.telemetry.diagnostics.slow_log;
     if let Some(threshold_us) = threshold_us {

@@ -214,7 +214,7 @@ pub(crate) async fn wait_for_owner(call: &Call, name: &[u8]) -> Result<(), DbaEr
         return Ok(());
     }
     let (started, options) = (Instant::now(), call.options());
-    match call.server.kvs.entities().run(&name.into(), Command::TypeOf, &options).await {
+    match call.server.stored_keys().run(&name.into(), Command::TypeOf, &options).await {
         Err(error) if error.is_retryable() => Err(error),
         // The transaction reports any other problem.
         _ => call.check_not_abandoned(started),

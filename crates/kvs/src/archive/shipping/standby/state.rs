@@ -149,6 +149,11 @@ impl Singleton<StandbyStatus> {
     ) -> Result<()> {
         // No write may use older settings than the primary's last ones.
         let _ = tokio::time::timeout(Duration::from_secs(2), self.kvs.refresh_redis_ports()).await;
+        let applied = crate::internal::states::apply_stored(&self.kvs).await;
+        // A forced promotion doesn't need the bucket of the settings. The Redis ports apply them once it is available.
+        if self.source()?.1.promote_at_ms != Some(0) {
+            applied?;
+        }
         tracing::info!(time_ms, is_consistent, "promoting the standby");
         let promote = |it: &mut Source| {
             it.promotion = Some(Promotion { time_ms, records_ms: it.records_ms, is_consistent })
