@@ -7,13 +7,13 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs_consistency::internal::StoredReplies;
 use kvs_consistency::{Command, Entities, Failure};
 use kvs_core::entity::{EntityName, Place};
-use kvs_core::{CallOptions, Database, DbaError, Iterate, Key, delete_all};
+use kvs_core::{CallOptions, Database, DbaError, Iterate, Key, Outcome, delete_all};
 use kvs_macros::boxed;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::Node;
 use crate::error::{Error, Result};
-use crate::internal::USERS;
+use crate::internal::{USERS, states};
 use crate::kvs::Kvs;
 
 /// The servers' own entities, which a flush leaves alone.
@@ -59,6 +59,7 @@ impl Kvs {
         let Some(node) = self.node() else { return Ok(()) };
         if options.restore.is_none() {
             node.entities().check_writable()?;
+            self.check_no_import(database)?;
         }
         Ok(crate::shipped_records::mark_flush(node.logs(), database, options).await?)
     }
@@ -71,6 +72,21 @@ impl Kvs {
     #[boxed]
     pub async fn flush_unshared_buckets(&self, options: &CallOptions) -> Result<()> {
         self.flush(Extent::DatabaseZero, options).await.map(drop)
+    }
+
+    /// Fails if a flush would delete the keys of a live import, or its state in database 0.
+    fn check_no_import(&self, flushed: Option<Database>) -> Result<(), DbaError> {
+        let is_affected = |database| flushed.is_none_or(|it| it.is_zero() || it == database);
+        if !states::following(self).into_iter().any(is_affected) {
+            return Ok(());
+        }
+        Err(DbaError::Ring {
+            operation: "flush",
+            reason: "an import is unfinished; let it finish, or run `kvs import --finish`"
+                .to_owned(),
+            outcome: Outcome::NotApplied,
+            is_retryable: false,
+        })
     }
 
     async fn flush(&self, extent: Extent, options: &CallOptions) -> Result<bool> {

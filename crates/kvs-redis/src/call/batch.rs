@@ -83,7 +83,9 @@ impl Batch {
     pub(crate) fn single(call: &Call, request: Request, once: Option<IdempotentRequest>) -> Self {
         let preamble = Step::user(&call.user).into_iter().chain(Step::select(call.database));
         let keys = call.server.commands.keys(&request);
-        let keys = keys.map(|key| Bytes(call.database.qualify(key))).collect();
+        let checkpoint = call.job.as_deref().and_then(|(name, _)| name.clone());
+        let keys =
+            keys.map(|key| call.database.qualify(key)).chain(checkpoint).map(Bytes).collect();
         Self {
             is_resp3: call.reply.protocol == Protocol::Resp3,
             keys,

@@ -14,6 +14,7 @@ use kvs::internal::{MovePhase, REDIS_SETTINGS, RedisSettings};
 use kvs::{CallOptions, Consistency, Database, DbaError, Raw};
 use kvs_frontend::cluster::may_exist;
 use kvs_frontend::port::RedisStrings;
+use kvs_transfer::rdb::follow::destinations;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ordering;
@@ -77,6 +78,9 @@ impl Server {
             || states::of(&self.kvs, Database::ZERO) != DatabaseState::Open
         {
             states::apply_stored(&self.kvs).await?;
+        }
+        if !states::following(&self.kvs).is_empty() && destinations(&self.kvs).await?.is_empty() {
+            states::set_following(&self.kvs, &[]).await?;
         }
         Ok(())
     }

@@ -133,3 +133,47 @@ async fn a_snapshot_raises_no_join_warning() {
     assert_eq!(kvs.node().unwrap().logs().join_warning(), None);
     assert_eq!(query::<u64>(&mut redis, "EXISTS a b c d").await, 4);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_import_changes_the_redis_keys_of_its_databases() {
+    let directory = tempfile::tempdir().unwrap();
+    let [kvs, other] = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let (listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
+    let _other = start(entity_server(other)).await;
+    wait_for_owners(&mut raw).await;
+    let mut redis = resp2(listening.address()).await;
+    // An import in epoch 1 fills databases 0 and 1.
+    let state = vec![1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 2, 0, 0, 1, 1, 0, 0, 0];
+    kvs.register([IMPORT_PREFIX, b"state"].concat()).set(&kvs::Raw(state)).await.unwrap();
+    send(&mut redis, 1, Action::Fence { checkpoints: Checkpoints::Reset, all_buckets: true }).await;
+    // The last command runs outside a transaction.
+    for (position, command) in (1..).zip(["SET a 1", "SET b 2", "MOVE b 1"]) {
+        let words = command.split(' ').map(|word| Bytes(word.into())).collect();
+        let write = Write { position: Some(position), database: kvs::Database::ZERO, words };
+        let reply = send(&mut redis, 1, Action::Apply { writes: vec![write], skips: false }).await;
+        assert!(matches!(reply, Reply::Done(_)), "{command}: {reply:?}");
+    }
+    for request in ["SET a 2", "DEL a", "EXPIRE a 9", "MULTI; SADD new m; EXEC", "FLUSHALL"] {
+        let reply = raw.run(request).await;
+        assert!(reply.contains("import"), "{request}: {reply}");
+    }
+    assert_eq!(raw.run("GET a; EXISTS b").await, bulk("1") + ":0\r\n");
+    raw.prepare("FEED.ADD goals Saka").await;
+
+    let state = vec![1, 1, 0, 0, 2, 0, 0, 0, 0, 0, 2, 0, 0, 1, 1, 0, 0, 0];
+    kvs.register([IMPORT_PREFIX, b"state"].concat()).set(&kvs::Raw(state)).await.unwrap();
+    send(&mut redis, 2, Action::Fence { checkpoints: Checkpoints::Delete, all_buckets: true })
+        .await;
+    raw.prepare("SET a 2").await;
+
+    // As on a promoted standby, the state now exists without checkpoints. Neither the importer nor `--finish` blocks clients.
+    let words = vec![Bytes("INCR".into()), Bytes("a".into())];
+    let writes = vec![Write { position: Some(4), database: kvs::Database::ZERO, words }];
+    let request = Request { epoch: 2, action: Action::Apply { writes, skips: false } };
+    let request = request.to_bytes().unwrap();
+    redis::cmd("ENTITY.REPLAY").arg(request).exec_async(&mut redis).await.unwrap_err();
+    let finishing = vec![1, 1, 0, 0, 3, 0, 0, 0, 0, 0, 2, 0, 0, 1, 1, 0, 0, 1];
+    kvs.register([IMPORT_PREFIX, b"state"].concat()).set(&kvs::Raw(finishing)).await.unwrap();
+    send(&mut redis, 3, Action::Fence { checkpoints: Checkpoints::Reset, all_buckets: true }).await;
+    assert_eq!(raw.run("INCR a").await, ":3\r\n");
+}

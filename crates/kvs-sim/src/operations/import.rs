@@ -69,11 +69,11 @@ fn write<'a>(position: Option<u64>, words: impl IntoIterator<Item = &'a str>) ->
     Write { position, database: database(), words }
 }
 
-/// Returns the stored state of an import with `--db`, which has an epoch and nothing else.
+/// Returns the stored state of an import with `--db`, which has only an epoch and its database.
 fn state(epoch: u64) -> Probed<Raw> {
     let (holder, revision, source) = (None::<u64>, 0_u64, (String::new(), String::new()));
     let mapping = (None::<u64>, Some(database()), Database::ZERO);
-    let progress = (BTreeMap::<Database, u64>::new(), None::<u64>, 0_u64, false);
+    let progress = (BTreeMap::from([(database(), 0_u64)]), None::<u64>, 0_u64, false);
     Ok(Raw((holder, revision, epoch, source, mapping, progress).to_bytes()?))
 }
 

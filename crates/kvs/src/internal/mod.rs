@@ -28,7 +28,9 @@ pub use kvs_consistency::{KeyCommand, MovePhase, RedisSettings, WholeCommand};
 pub use kvs_core::RowRef;
 pub use kvs_core::internal::simulated::Safeguard;
 pub use kvs_core::internal::staging::{FENCED, FenceWait};
-pub use kvs_core::internal::{IMPORT_PREFIX, PULL_JOB, RunRef, RunState, run_of_partition};
+pub use kvs_core::internal::{
+    IMPORT_JOB, IMPORT_PREFIX, PULL_JOB, RunRef, RunState, run_of_partition,
+};
 pub use kvs_feed::FeedCommand;
 pub use kvs_feed::timeline::{TimelineCommand, redact_marker};
 pub use kvs_sort::board::{BoardCommand, Query};

@@ -102,3 +102,23 @@ pub async fn apply_stored(kvs: &Kvs) -> Result<()> {
     }
     Ok(())
 }
+
+/// Returns the databases that follow an import.
+pub fn following(kvs: &Kvs) -> Vec<Database> {
+    Database::all().filter(|it| of(kvs, *it) == DatabaseState::Following).collect()
+}
+
+/// Makes exactly these `databases` follow an import. One that has moved keeps that state.
+pub async fn set_following(kvs: &Kvs, databases: &[Database]) -> Result<()> {
+    let Some(node) = kvs.node() else { return Ok(()) };
+    let Some(seen) = node.layout() else { return Ok(()) };
+    let mut next = seen.states().clone();
+    for database in Database::all() {
+        next = match (next.of(database), databases.contains(&database)) {
+            (DatabaseState::Open, true) => next.with(database, DatabaseState::Following),
+            (DatabaseState::Following, false) => next.with(database, DatabaseState::Open),
+            _ => next,
+        };
+    }
+    if next == *seen.states() { Ok(()) } else { node.set_states(&seen, next).await }
+}

@@ -7,6 +7,8 @@
 //! importer loads a new snapshot.
 //!
 //! A [`snapshot`]'s writes check the epoch of their checkpoint, but have no position.
+//!
+//! The import's databases have the [state](DatabaseState) `Following` until its last fence, so they refuse other writers.
 
 mod checkpoint;
 mod snapshot;
@@ -17,12 +19,14 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
+use kvs::cluster::{DatabaseState, Level};
 use kvs::entities::{Bytes, IdempotentRequest};
-use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition, Raw, Value};
+use kvs::internal::{IMPORT_JOB, for_job, states};
+use kvs::{CallOptions, Database, DbaError, Expiry, ExpiryCondition, Raw, Value};
 use kvs_frontend::access::users::Categories;
 use kvs_frontend::port::RedisStrings;
-use kvs_transfer::rdb::follow::is_current;
 use kvs_transfer::rdb::follow::protocol::{self, Action, Checkpoints, RESTORE_TTL, Refusal, Reply};
+use kvs_transfer::rdb::follow::{destinations, is_current, is_finishing};
 use kvs_transfer::rdb::ttl;
 use parking_lot::Mutex;
 
@@ -120,7 +124,21 @@ impl Replay<'_> {
     async fn run(&self, action: Action) -> Result<Reply, Halt> {
         let mut buckets = Buckets::new(self.call)?;
         match action {
-            Action::Apply { writes, .. } => self.apply(buckets, writes).await?,
+            Action::Apply { writes, .. } => {
+                // The stream may reach a database that the snapshot didn't have.
+                let kvs = &self.call.server.kvs;
+                let databases = BTreeSet::from_iter(writes.iter().map(|write| write.database));
+                let is_open =
+                    databases.into_iter().any(|it| states::of(kvs, it) == DatabaseState::Open);
+                if is_open && has_states(self.call) && is_current(kvs, self.epoch).await? {
+                    // A promoted standby has no checkpoints, and its clients must keep writing.
+                    let number = buckets.checkpoint(buckets.of_database(Database::ZERO));
+                    if Checkpoint::read(self.call, number).await?.is_some() {
+                        self.close_destinations().await?;
+                    }
+                }
+                self.apply(buckets, writes).await?;
+            }
             Action::Fence { checkpoints, all_buckets } => {
                 // A delayed fence must not recreate the checkpoints of a finished import.
                 if !is_current(&self.call.server.kvs, self.epoch).await? {
@@ -131,6 +149,12 @@ impl Replay<'_> {
                     fences.push(self.fence(buckets.checkpoint(bucket), checkpoints).boxed());
                 }
                 concurrently(fences).await?;
+                match checkpoints {
+                    Checkpoints::Delete => {
+                        states::set_following(&self.call.server.kvs, &[]).await?
+                    }
+                    Checkpoints::Keep | Checkpoints::Reset => self.close_destinations().await?,
+                }
             }
             Action::Load(writes) => return self.load(buckets, writes).await,
             Action::LoadStep { write, id } => return self.load_step(buckets, write, id).await,
@@ -139,6 +163,17 @@ impl Replay<'_> {
             }
         }
         Ok(Reply::Done(mem::take(&mut *self.skipped.lock())))
+    }
+
+    /// Makes the import's databases refuse other writers.
+    async fn close_destinations(&self) -> Result<(), DbaError> {
+        let kvs = &self.call.server.kvs;
+        // `kvs import --finish` also runs on a promoted standby, which is already in use.
+        if is_finishing(kvs).await? {
+            return Ok(());
+        }
+        let databases = destinations(kvs).await?;
+        states::set_following(kvs, &databases).await
     }
 
     async fn fence(&self, number: u32, checkpoints: Checkpoints) -> Result<(), Halt> {
@@ -268,7 +303,7 @@ impl Replay<'_> {
         }
         let during = Checkpoint { is_uncertain: write.position.is_some(), ..before };
         Checkpoint::swap(call, number, Some(before), Some(during)).await?;
-        let result = match execute(call, write).await {
+        let result = match execute(call, write, number).await {
             Ok(()) => Ok(()),
             Err(error) if matches!(error.code(), ErrorCode::Unknown | ErrorCode::Partial) => {
                 return Err(ErrorReply::unknown(error.cause()).into());
@@ -330,7 +365,7 @@ async fn commit(
         };
         let Some(mut checkpoint) = checkpoint.filter(|it| it.accepts(epoch)) else { break };
         if !checkpoint.covers(write) {
-            if execute(call, write).await.is_err() {
+            if execute(call, write, *number).await.is_err() {
                 break;
             }
             checkpoint.position = write.position.unwrap_or(checkpoint.position);
@@ -345,8 +380,12 @@ async fn commit(
 }
 
 /// Runs a write, in the transaction of `outer` if it has one.
-async fn execute(outer: &Call, write: &protocol::Write) -> CommandResult {
-    let call = outer.nested(Origin::Import, write.database, Protocol::Resp2);
+async fn execute(outer: &Call, write: &protocol::Write, checkpoint: u32) -> CommandResult {
+    let mut call = outer.nested(Origin::Import, write.database, Protocol::Resp2);
+    if call.transaction.is_none() && has_states(&call) {
+        let executor = for_job(call.entities(), IMPORT_JOB);
+        call.job = Some(Box::new((Some(Checkpoint::name(checkpoint)), executor)));
+    }
     if let Some(key) = restored_key(write) {
         return Ok(Box::pin(restore_ttl(&call, key)).await?);
     }
@@ -383,6 +422,11 @@ fn admit(call: &Call, write: &protocol::Write) -> Result<(&'static Command, Requ
     let request: Request = write.words.iter().map(|word| word.0.clone()).collect();
     let sender = Sender { origin: Origin::Import, database: write.database, ..Sender::of(call) };
     Ok((sender.admit(&request)?, request))
+}
+
+/// Returns whether the store is a ring whose databases have states.
+fn has_states(call: &Call) -> bool {
+    call.server.kvs.node().is_some_and(|node| node.has_level(Level::V5))
 }
 
 fn is_temporary(error: &ErrorReply) -> bool {

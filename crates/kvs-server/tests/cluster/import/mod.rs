@@ -294,17 +294,19 @@ fn commands_across_databases_and_buckets_are_applied_or_named() {
     redis::cmd("FUNCTION").arg("LOAD").arg(library).exec(&mut connect(redis.address)).unwrap();
     let importer = follow(node, &url, &["--skip-unsupported"]);
     importer.wait_for("skipped FUNCTION");
-    node.redis("SELECT 2\r\nINCR a\r\nEXPIRE c 3600");
+    assert_contains(&node.redis("SELECT 2\r\nINCR a"), &["follows a Redis server"]);
     importer.signal("-INT");
+    assert_contains(&importer.exit(false), &["2 skipped", "3 keys equal, 2 different"]);
+    node.redis("SELECT 2\r\nINCR a\r\nEXPIRE c 3600");
     let differences = [
         "only in kvs: \"from\"",
         "missing in kvs: \"target\"",
         "different value: \"a\"",
         "different TTL: \"c\"",
     ];
-    let output = importer.exit(false);
+    let output = Importer::start(import(node, &url, &["--verify"])).exit(false);
     assert_contains(&output, &differences);
-    assert_contains(&output, &["2 skipped", "1 key equal, 4 different"]);
+    assert_contains(&output, &["1 key equal, 4 different"]);
 }
 
 #[test]

@@ -27,7 +27,7 @@ mod verify;
 
 pub use endpoint::Endpoint;
 pub use session::{Import, finish};
-pub use state::{is_current, uses_database_0_or};
+pub use state::{destinations, is_current, is_finishing, uses_database_0_or};
 pub use status::{Monitor, Phase, Status};
 pub use target::Target;
 pub use verify::{Verified, verify};

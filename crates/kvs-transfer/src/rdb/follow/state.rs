@@ -72,6 +72,16 @@ pub async fn uses_database_0_or(kvs: &Kvs, other: Database) -> Result<bool, DbaE
     Ok(stored(kvs).await?.is_some_and(|state| state.mapping.1.is_none_or(is_used)))
 }
 
+/// Returns the databases that an unfinished import fills. `kvs` must be in database 0.
+pub async fn destinations(kvs: &Kvs) -> Result<Vec<Database>, DbaError> {
+    Ok(stored(kvs).await?.unwrap_or_default().databases.into_keys().collect())
+}
+
+/// Returns whether an import has left its source, and only restores the TTLs. `kvs` must be in database 0.
+pub async fn is_finishing(kvs: &Kvs) -> Result<bool, DbaError> {
+    Ok(stored(kvs).await?.is_some_and(|state| state.is_finishing))
+}
+
 async fn stored(kvs: &Kvs) -> Result<Option<State>, DbaError> {
     register(kvs).get().await?.map(|Raw(bytes)| State::from_bytes(&bytes)).transpose()
 }
