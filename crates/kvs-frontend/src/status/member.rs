@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::Node;
 use super::backups::Backups;
 use super::disk::{MemberDisk, unless_stalled};
+use super::jobs;
 use super::ring_status::{
     EntityStatus, MemberRole, MemberState, MemberStatus, MovingStatus, QuorumStatus, RingState,
     RingStatus,
@@ -140,7 +141,10 @@ impl Node for Member {
             let problems =
                 problems.iter().map(ToString::to_string).chain(self.loading_warning()).collect();
             let join_warning = node.logs().join_warning().map(str::to_owned);
+            let Some(layout) = node.layout() else { return Value::Null };
             json!(RingStatus {
+                jobs: jobs::running(&layout, self.1.last_seen()),
+                databases: jobs::restricted(layout.states()),
                 entities,
                 join_warning,
                 problems,
@@ -197,6 +201,8 @@ fn ring(
         warning: status.warning.map(str::to_owned).or_else(|| status.zone_warning.clone()),
         join_warning: None,
         standby: false,
+        jobs: Vec::new(),
+        databases: Vec::new(),
         buckets: Some(status.buckets),
         groups: Some(status.has_groups),
         members: status

@@ -13,6 +13,8 @@ pub mod diagnostics;
 #[cfg(feature = "server")]
 pub mod disk;
 #[cfg(feature = "server")]
+pub mod jobs;
+#[cfg(feature = "server")]
 mod member;
 #[cfg(feature = "server")]
 mod node;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::disk::MemberDisk;
+use super::jobs::{RestrictedDatabase, RingJob};
 
 /// One node's view of the ring.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -61,6 +62,12 @@ pub struct RingStatus {
     /// Whether the cluster is a standby, which refuses writes until it is promoted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standby: bool,
+    /// The jobs that are running or unfinished. Imports and moves are listed from feature level 5 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub jobs: Vec<RingJob>,
+    /// The databases that refuse some commands. All others are open.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub databases: Vec<RestrictedDatabase>,
     /// A warning about the ring's configuration, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,

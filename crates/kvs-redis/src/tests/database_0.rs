@@ -262,6 +262,10 @@ async fn the_target_serves_only_redis_clients_until_all_keys_have_arrived() {
     }
     assert_eq!(raw.run("INCR a; EXISTS new").await, ":2\r\n:0\r\n");
     assert!(raw.run("MULTI; INCR b; EXEC").await.ends_with(":3\r\n"));
+    let status = kvs_frontend::status::Member::without_schedule(kvs.clone());
+    let status = kvs_frontend::status::Node::ring(&status).await;
+    assert_eq!(status["jobs"][0]["kind"], "move");
+    assert_eq!(status["databases"][1]["state"], "loading");
     let _port = finish_move(&ring).await;
     assert_eq!(target.increment("wallet", 5).await.unwrap(), 105);
     ring.stop().await;

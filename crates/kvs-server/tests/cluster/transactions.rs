@@ -79,6 +79,7 @@ fn moving_database_0_keeps_transactions_working_after_a_join() {
     cluster[0].wait_for_log(advice);
 
     assert_contains(&cluster.run(&["ring", "redis-database", "1", "--move"]), &["have moved"]);
+    assert_contains(&cluster.run(&["ring", "status"]), &["0 moved to 1"]);
     assert_contains(&cluster.run(&["ring", "redis-database"]), &["database 1 as database 0"]);
     assert!(!cluster.run(&["ring", "plan", "join"]).contains(advice));
     cluster.join("n1");

@@ -291,6 +291,8 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
                 .map(|saver| format!("blocked while {saver} backs up the cluster")),
         ),
         ("restore", status.restore.clone()),
+        ("jobs", listed(&status.jobs)),
+        ("databases", listed(&status.databases)),
         ("WARNING", status.warning.clone()),
         ("WARNING", status.join_warning.clone()),
     ];
@@ -300,6 +302,11 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
     });
     let lines = lines.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
     lines.chain(disks).collect()
+}
+
+/// Joins `items` with commas, unless there are none.
+fn listed(items: &[impl ToString]) -> Option<String> {
+    (!items.is_empty()).then(|| Vec::from_iter(items.iter().map(ToString::to_string)).join(", "))
 }
 
 fn row(member: &MemberStatus) -> [String; 14] {
