@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::Node;
 use crate::error::{Error, Result};
-use crate::internal::{USERS, states};
+use crate::internal::{USERS, flushing, states};
 use crate::kvs::Kvs;
 
 /// The servers' own entities, which a flush leaves alone.
@@ -31,7 +31,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// The databases that a flush covers.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Extent {
+pub(crate) enum Extent {
     All,
     DatabaseZero,
 }
@@ -46,7 +46,7 @@ impl Kvs {
     #[boxed]
     pub async fn flush_buckets(&self, options: &CallOptions) -> Result<bool> {
         self.mark_flush(None, options).await?;
-        self.flush(Extent::All, options).await
+        flushing(self, Box::pin(self.flush(Extent::All, options))).await
     }
 
     /// Tells a continuous backup that a flush of `database`, or of all databases, begins. An operator can then find the time before it.
@@ -89,7 +89,7 @@ impl Kvs {
         })
     }
 
-    async fn flush(&self, extent: Extent, options: &CallOptions) -> Result<bool> {
+    pub(crate) async fn flush(&self, extent: Extent, options: &CallOptions) -> Result<bool> {
         let Some(node) = self.node() else {
             return Ok(false);
         };

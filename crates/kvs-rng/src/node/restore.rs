@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::{Node, refused};
 use crate::consensus::ProposeError;
 use crate::layout::{Change, Saver};
+use crate::log::shipping::Marker;
 
 /// A restore that sends no heartbeat for this long is interrupted.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(15);
@@ -54,7 +55,14 @@ impl Node {
     #[doc(hidden)]
     #[boxed]
     pub async fn finish_restore(&self, id: u64) -> Result<(), ProposeError> {
+        // A member that was absent may not know the restore yet.
+        if self.restore().is_none() {
+            self.catch_up_layout().await;
+        }
         // It may have been marked as interrupted after its last write.
+        if let Some(restore) = self.restore().filter(|it| [id, !id].contains(&it.id)) {
+            self.mark_restored(restore.id).await?;
+        }
         for id in [id, !id] {
             match self.resume_writes(id).await {
                 Err(ProposeError::Refused { .. }) => {}
@@ -95,13 +103,22 @@ impl Node {
     pub async fn abort_restore(&self) -> Result<bool, ProposeError> {
         match self.restore() {
             None => Ok(false),
-            Some(it) if it.is_interrupted() => self.resume_writes(it.id).await.map(|()| true),
+            Some(it) if it.is_interrupted() => {
+                self.mark_restored(it.id).await?;
+                self.resume_writes(it.id).await.map(|()| true)
+            }
             Some(it) => Err(refused(format!(
                 "a {} is running; stop it, and try again after {} s",
                 it.name,
                 SILENCE_MAX.as_secs()
             ))),
         }
+    }
+
+    /// Tells a continuous backup that the times from now on can be restored again.
+    async fn mark_restored(&self, id: u64) -> Result<(), ProposeError> {
+        let shipped = Marker::Restored.ship(self.logs(), Some(id)).await;
+        shipped.map_err(|error| ProposeError::NotNow(error.to_string()))
     }
 
     /// Returns the restore that blocks writes, if any.

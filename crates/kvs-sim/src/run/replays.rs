@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvs::ReserveGuard;
-use kvs::archive::shipping::{RestorePoint, Until};
+use kvs::archive::shipping::{RestorePoint, ShippingError, Until};
 use kvs_core::env::{Clock, Pause};
 use kvs_rng::layout::Quorum;
 use parking_lot::Mutex;
@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use super::Driver;
 use crate::backup::{Archive, Contents};
 use crate::check::Violation;
+use crate::operations::Operation;
 use crate::probes::{Probe, Probed, with_retries};
 use crate::scenario::{Fault, Scenario};
 use crate::shipping::{Journal, Progress, View, check_invariants};
@@ -97,11 +98,30 @@ impl Driver<'_> {
         // At the time of a base, the archive must have nothing that is stamped later.
         times.extend(self.world.shipping.progress().shipper.records_ms);
         for time_ms in times {
+            if self.is_inside_restore(time_ms)? {
+                continue;
+            }
             let (mut replay, _) = self.replay(View::Unpruned, Until::Time(time_ms))?;
             replay.probe(self.point_in_time_probe(time_ms)?, "a replay is one point in time")?;
             self.violations.extend(replay.into_violations());
         }
         Ok(())
+    }
+
+    /// Returns whether the scenario has a restore among its operations, and a replay refuses `time_ms` because of it.
+    pub(super) fn is_inside_restore(&self, time_ms: u64) -> Result<bool, Violation> {
+        if !self.world.scenario.operations.contains(&Operation::Restore) {
+            return Ok(false);
+        }
+        read_backup(async {
+            let (repository, archive) =
+                (self.world.shipping.store.view(View::Unpruned), Archive::new()?);
+            let (point, path) =
+                (repository.locate(None, Until::Time(time_ms)).await?, archive.path());
+            let replayed =
+                repository.replay(&point, &path, ReserveGuard::default(), &mut drop).await;
+            Ok(matches!(replayed, Err(ShippingError::OutsideSpan { .. })))
+        })
     }
 
     /// Returns a probe for another ring, which must hold this ring's data as of `time_ms`.

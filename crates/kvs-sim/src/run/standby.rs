@@ -68,6 +68,15 @@ impl Driver<'_> {
             let what = format!("it has accepted {accepted}");
             self.violations.push(Violation::new("a standby refuses writes", None, what));
         }
+        // If such a promotion claims to be consistent, its replay fails below.
+        if let Some(Promotion { time_ms, is_consistent: false, .. }) = promotion
+            && is_early
+            && self.is_inside_restore(time_ms)?
+        {
+            standby.probe(self.point_in_time_probe(time_ms)?, CHECK)?;
+            self.violations.extend(standby.into_violations());
+            return Ok(());
+        }
         let Some(Promotion { time_ms, records_ms, .. }) =
             promotion.filter(|it| it.is_consistent && Some(it.time_ms) >= shipped_ms)
         else {

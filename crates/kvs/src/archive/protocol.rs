@@ -100,11 +100,13 @@ mod node {
         Batch, CallOptions, Database, DbaError, Key, Outcome, RecordPlace, Result, Value,
     };
     use kvs_rng::consensus::ProposeError;
-    use kvs_rng::layout::Loading;
+    use kvs_rng::layout::{Level, Loading};
+    use kvs_rng::log::shipping::Marker;
     use kvs_rng::node::Node;
 
     use super::{KeyPage, RecordKey, Request, no_cluster};
     use crate::error::Error;
+    use crate::flush::Extent;
     use crate::kvs::Kvs;
 
     #[doc(hidden)]
@@ -131,6 +133,16 @@ mod node {
             }
         }
 
+        /// Tells a continuous backup that the restore `id` begins to replace `keys`.
+        async fn mark_restore(&self, id: u64, keys: Loading, is_partial: bool) -> Result<()> {
+            let node = self.node().ok_or_else(no_cluster)?;
+            // The listed time of the flush must not be inside the restore.
+            if !is_partial && node.has_level(Level::V5) {
+                self.mark_flush(None, &options_of(id)).await.map_err(of_store)?;
+            }
+            Marker::Restoring(keys).ship(node.logs(), Some(id)).await
+        }
+
         pub(super) async fn serve(&self, request: Request) -> Result<Vec<u8>> {
             let node = self.node().ok_or_else(no_cluster)?;
             match request {
@@ -138,6 +150,7 @@ mod node {
                     begin(node, id, &client, (!is_partial).then_some(&Loading::All)).await?;
                     // The reads of an older client carry no id, so the keys of an interrupted restore must open.
                     node.set_loading(id, None).await?;
+                    self.mark_restore(id, Loading::All, is_partial).await?;
                 }
                 Request::BeginLoading { id, client, part } => {
                     let keys = match part {
@@ -147,6 +160,8 @@ mod node {
                     };
                     begin(node, id, &client, Some(&keys)).await?;
                     node.set_loading(id, Some(keys.clone())).await?;
+                    let is_partial = keys != Loading::All;
+                    self.mark_restore(id, keys, is_partial).await?;
                 }
                 Request::Keys { id, prefix, cursor: (part, after) } => {
                     let cursor = RecordPlace { part, after: after.map(RecordKey::into_key) };
@@ -170,7 +185,10 @@ mod node {
                 }
                 Request::Flush { id } => {
                     let (writer, options) = (self.restoring(id), options_of(id));
-                    writer.flush_buckets(&options).await.map_err(of_store)?;
+                    if !node.has_level(Level::V5) {
+                        self.mark_flush(None, &options).await.map_err(of_store)?;
+                    }
+                    Box::pin(writer.flush(Extent::All, &options)).await.map_err(of_store)?;
                 }
                 Request::DropIndex { id, directory } => {
                     let writer = self.restoring(id);

@@ -1,5 +1,7 @@
 //! What only the other crates of kvs use. It may change in any release.
 
+#[cfg(feature = "cluster")]
+mod flush_markers;
 #[cfg(any(feature = "cluster", feature = "client"))]
 pub mod jobs;
 #[cfg(feature = "cluster")]
@@ -41,6 +43,7 @@ pub use kvs_sort::{LeaderboardCommand, SortedCommand};
 pub use reserved::{BACKUP_STATE, CHUNKS_PREFIX, SCRIPTS_PARTITION, USERS, is_script};
 #[cfg(feature = "cluster")]
 pub use {
+    flush_markers::flushing,
     service::{Service, peers},
     shared_register::{REDIS_SETTINGS, SharedRegister},
 };

@@ -248,6 +248,33 @@ async fn imported_keys_expire_after_a_promotion() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_unfinished_restore_is_not_replayed_read_or_called_consistent() {
+    let primary = Primary::start().await;
+    let (kvs, second) = (&primary.kvs, [start_node(&primary.dir().join("standby")).await]);
+    primary.add_base("base").await;
+    let (standby, _tasks) = primary.standby(&second).await;
+    // The restore 7 begins, flushes, and is interrupted.
+    for request in [&[1_u8, 1, 9, 7, 0, 0][..], &[1, 1, 5, 7], &[1, 1, 3, 7]] {
+        kvs.answer_restore(request).await.unwrap();
+    }
+    primary.caught_up(&standby).await;
+    assert!(second[0].register::<i64>("bank").get().await.unwrap_err().is_retryable());
+    let point = primary.repository.locate(None, Until::Latest).await.unwrap();
+    let (path, reserve) = (primary.dir().join("partial"), kvs::ReserveGuard::default());
+    let error = primary.repository.replay(&point, &path, reserve, &mut |_| {}).await.unwrap_err();
+    assert!(error.to_string().contains("restore was unfinished") && !path.exists(), "{error}");
+    until("the promotion", async || standby.promote(None).await.unwrap().is_some()).await;
+    assert!(!standby.promote(None).await.unwrap().unwrap().is_consistent);
+    assert_eq!(coins(&second[0], "bank").await, 0);
+
+    assert!(kvs.abort_restore().await.unwrap());
+    let aborted_ms = Some(kvs.now_ms() + 100);
+    until("the abort is shipped", async || primary.shipper.status().unwrap().until_ms > aborted_ms)
+        .await;
+    assert_eq!(coins(&primary.replayed(Until::Latest).await, "bank").await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn segments_that_vanish_without_an_error_are_a_gap() {
     let primary = Primary::start().await;
     primary.storage.objects.lock().clear();

@@ -45,10 +45,14 @@ async fn flushall(call: &mut Call, request: Request) -> CommandResult {
 async fn flushdb(call: &mut Call, request: Request) -> CommandResult {
     let options = flush_options(call, &request)?;
     call.server.kvs.mark_flush(Some(call.database), &options).await?;
-    if call.database.is_zero() {
-        call.server.kvs.flush_unshared_buckets(&options).await?;
-    }
-    flush_keys(call.kvs(), options).await?;
+    let (store, selected) = (&call.server.kvs, call.kvs());
+    let flush = async move {
+        if selected.selected_database().is_zero() {
+            store.flush_unshared_buckets(&options).await?;
+        }
+        flush_keys(selected, options).await
+    };
+    kvs::internal::flushing(store, Box::pin(flush)).await?;
     call.reply.simple("OK");
     Ok(())
 }

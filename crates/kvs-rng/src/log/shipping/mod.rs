@@ -10,10 +10,12 @@
 
 mod calls;
 mod entries;
+mod marker;
 mod message;
 mod round;
 mod serve;
 
 pub use entries::{Applied, Offset, Offsets, Run, ShippedEntry, Step};
+pub use marker::Marker;
 pub(crate) use message::{SHIP, SHIP_BULK};
 pub use round::{Round, RoundError};

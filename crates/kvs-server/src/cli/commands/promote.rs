@@ -82,7 +82,7 @@ fn warning(promotion: Promotion, until: Option<Until>) -> Option<&'static str> {
         )
     } else if !promotion.is_consistent {
         Some(
-            "THE DATA IS INCONSISTENT. The promotion was forced while only some buckets had reached that time. Once the backup is reachable, restore it with `kvs dump load --until`",
+            "THE DATA IS INCONSISTENT. The primary was in the middle of a restore or a flush, or the promotion was forced while only some buckets had reached that time. Once the backup is reachable, restore it with `kvs dump load --until`",
         )
     } else if matches!(until, Some(Until::Time(ms)) if ms != promotion.time_ms) {
         Some(

@@ -12,6 +12,7 @@ use kvs_rng::log::shipping::{Offsets, Run};
 use super::error::Result;
 use super::format::{Checksum, Header, Segment, SegmentId};
 use super::repository::Repository;
+use super::unfinished::{Markers, markers_in};
 use crate::chunks;
 
 /// The number of segments that are downloaded concurrently.
@@ -49,6 +50,13 @@ impl Repository {
         }
         *previous = Some(segment.checksum);
         Ok(())
+    }
+
+    /// Returns a segment with its markers.
+    pub(super) async fn markers(&self, segment: Segment) -> Result<(Segment, Markers)> {
+        let (runs, segment) = blocking(move || (segment.runs(), segment)).await;
+        let runs = runs.map_err(|problem| self.unusable(&segment.header.id.name(), problem))?;
+        Ok((segment, markers_in(&runs)?))
     }
 
     /// Decodes the entries of a segment.

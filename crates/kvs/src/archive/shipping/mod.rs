@@ -33,6 +33,7 @@ mod retention;
 mod shipper;
 mod standby;
 mod storage;
+mod unfinished;
 
 pub use base::SavedBase;
 pub use changes::{Change, ChangeFilter, ChangeKind};

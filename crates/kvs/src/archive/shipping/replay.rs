@@ -24,6 +24,7 @@ use serde::Serialize;
 use super::entries::{Cut, for_each_chunk};
 use super::error::{Result, ShippingError};
 use super::repository::{Repository, RestorePoint};
+use super::unfinished::{Unfinished, markers_in};
 use crate::archive::cluster::{archive_key, ring_key, to_save, without_old_results};
 use crate::archive::live_rows::LiveRows;
 use crate::archive::write::ArchiveWriter;
@@ -60,7 +61,7 @@ type OnProgress<'a> = &'a mut (dyn FnMut(ReplayProgress) + Send);
 
 impl Repository {
     /// Writes the state at `point` to the archive `path`, which appears only if all segments are intact. It needs space in the
-    /// temporary directory for twice the uncompressed base and segments.
+    /// temporary directory for twice the uncompressed base and segments. A time inside a replacing restore or a flush is refused.
     #[boxed]
     pub async fn replay(
         &self,
@@ -96,8 +97,11 @@ impl Repository {
 
         let (mut cut, mut segments) =
             (Cut::new(base.offsets, time_ms), self.segments(base.id.after, Some(base.previous)));
+        let mut unfinished = Unfinished::default();
         while let Some((header, runs)) = segments.try_next().await? {
             rows.check_space(reserve)?;
+            unfinished.add(markers_in(&runs)?);
+            unfinished.forget_before(header.complete_ms.min(time_ms));
             for run in runs {
                 let bucket = run.bucket;
                 for (_, writes) in cut.select(run) {
@@ -112,6 +116,9 @@ impl Repository {
             }
         }
         drop(segments);
+        if let Some(refusal) = unfinished.refusal(time_ms) {
+            return Err(refusal);
+        }
         Ok(Replayed { rows: rows.write(writer, time_ms, progress).await?, ..report })
     }
 }

@@ -15,6 +15,7 @@ use crate::archive::shipping::entries::Cut;
 use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::{BaseId, Checksum, Segment, SegmentId};
 use crate::archive::shipping::repository::{Repository, check_one_cluster};
+use crate::archive::shipping::unfinished::{Markers, Unfinished};
 use crate::jobs::singleton::Singleton;
 
 /// The pause before looking for the next segment again.
@@ -145,7 +146,11 @@ impl Follower<'_> {
             .update(|it| (it.phase, it.time_ms, it.error) = (StandbyPhase::Loading, None, None));
         self.set_records_time(None).await?;
         self.writer.load(archive, users).await?;
-        self.set_records_time(Some(id.time_ms)).await?;
+        let loaded = |source: &mut Source| {
+            source.records_ms = Some(id.time_ms);
+            (source.unfinished, source.marked) = (Unfinished::default(), 0);
+        };
+        self.task.change(self.writer.id, Some(self.writer.id), loaded).await?;
         // The segments may have more entries up to the base's time.
         self.writer.set_checkpoint(id.after.number, DONE, id.time_ms.saturating_sub(1)).await
     }
@@ -167,6 +172,9 @@ impl Follower<'_> {
         while !self.is_promotable(reached) {
             let first = reached.segment + u64::from(reached.index == DONE);
             *next = base.after.at(first);
+            if reached.index == DONE {
+                self.hide_restored_keys(reached.time_ms, reached.time_ms).await?;
+            }
             self.task.update(|status| {
                 status.time_ms =
                     (reached.index == DONE).then_some(reached.time_ms).or(status.time_ms);
@@ -177,7 +185,7 @@ impl Follower<'_> {
                 true => self.offsets_of(base).await?,
                 false => Offsets::default(),
             };
-            let last = self.await_round(next, &mut previous).await?;
+            let (last, markers) = self.await_round(next, &mut previous).await?;
             let (end, complete_ms) = (last.header.id.number, last.header.complete_ms);
             while self.promote_at_ms.is_none() && self.limit_ms().max(reached.time_ms) < complete_ms
             {
@@ -186,6 +194,11 @@ impl Follower<'_> {
             }
             let time_ms =
                 complete_ms.min(self.promote_at_ms.unwrap_or(u64::MAX)).max(reached.time_ms);
+            self.store_markers(markers, end, reached.time_ms).await?;
+            // A round that is resumed has hidden its keys already.
+            if reached.index == DONE {
+                self.hide_restored_keys(reached.time_ms, time_ms).await?;
+            }
             let mut cut =
                 Cut::new(included, if time_ms < complete_ms { time_ms } else { u64::MAX });
             for number in first..end {
@@ -205,6 +218,27 @@ impl Follower<'_> {
         Ok(reached)
     }
 
+    /// Stores the markers of the round whose last segment is `end`, unless an earlier attempt has.
+    async fn store_markers(&self, markers: Markers, end: u64, reached_ms: u64) -> Result<()> {
+        if markers.is_empty() {
+            return Ok(());
+        }
+        let add = |source: &mut Source| {
+            if source.marked < end {
+                source.marked = end;
+                source.unfinished.add(markers);
+                source.unfinished.forget_before(reached_ms);
+            }
+        };
+        self.task.change(self.writer.id, Some(self.writer.id), add).await
+    }
+
+    /// Refuses reads of the keys that the primary was restoring between these times, and serves all others.
+    async fn hide_restored_keys(&self, from_ms: u64, to_ms: u64) -> Result<()> {
+        let keys = self.task.source()?.1.unfinished.loading(from_ms, to_ms);
+        self.writer.set_loading(keys).await
+    }
+
     /// Returns the last entries that `base` includes. Without them, those entries are applied again, with the same result.
     async fn offsets_of(&self, base: &BaseId) -> Result<Offsets> {
         match self.repository.base(base).await {
@@ -218,17 +252,20 @@ impl Follower<'_> {
         self.writer.apply(header.id.number, runs, cut, time_ms).await
     }
 
-    /// Verifies the segments from `next` to the end of their round, and returns the last one.
+    /// Verifies the segments from `next` to the end of their round, and returns the last one with the round's markers.
     async fn await_round(
         &self,
         next: &mut SegmentId,
         previous: &mut Option<Checksum>,
-    ) -> Result<Segment> {
+    ) -> Result<(Segment, Markers)> {
+        let mut markers = Markers::new();
         loop {
             let segment = self.await_segment(next).await?;
             self.repository.check_link(previous, &segment)?;
+            let (segment, found) = self.repository.markers(segment).await?;
+            markers.extend(found);
             if segment.header.ends_round {
-                return Ok(segment);
+                return Ok((segment, markers));
             }
             *next = next.next();
         }

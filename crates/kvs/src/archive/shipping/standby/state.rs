@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::{BaseId, SegmentId};
 use crate::archive::shipping::repository::Repository;
+use crate::archive::shipping::unfinished::Unfinished;
 use crate::jobs::singleton::{Singleton, Status};
 
 const WHAT: &str = "state of a standby";
@@ -85,7 +86,8 @@ pub struct Promotion {
     pub time_ms: u64,
     /// The time of the records. Some are newer if they were being updated from the next base.
     pub records_ms: Option<u64>,
-    /// `false` if the promotion was forced while only some buckets had reached that time.
+    /// `false` if the promotion was forced while only some buckets had reached that time, or if the primary had an
+    /// unfinished replacing restore or flush then.
     pub is_consistent: bool,
 }
 
@@ -103,6 +105,9 @@ pub(super) struct Source {
     /// The time that a promotion advances to.
     pub(super) promote_at_ms: Option<u64>,
     pub(super) promotion: Option<Promotion>,
+    /// The primary's recent restores and flushes, and the last segment whose markers they include.
+    pub(super) unfinished: Unfinished,
+    pub(super) marked: u64,
 }
 
 impl Source {
@@ -154,6 +159,7 @@ impl Singleton<StandbyStatus> {
         if self.source()?.1.promote_at_ms != Some(0) {
             applied?;
         }
+        let is_consistent = is_consistent && self.source()?.1.unfinished.refusal(time_ms).is_none();
         tracing::info!(time_ms, is_consistent, "promoting the standby");
         let promote = |it: &mut Source| {
             it.promotion = Some(Promotion { time_ms, records_ms: it.records_ms, is_consistent })

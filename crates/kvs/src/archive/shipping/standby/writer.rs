@@ -11,6 +11,7 @@ use kvs_core::format::envelope::Envelope;
 use kvs_core::{Batch, DbaError, Key, RowKind, StoredRow};
 use kvs_macros::boxed;
 use kvs_rng::hash::{Bucket, Hashing};
+use kvs_rng::layout::Loading;
 use kvs_rng::log::Writes;
 use kvs_rng::log::shipping::{Applied, Run, Step};
 use kvs_rng::node::Node;
@@ -103,6 +104,11 @@ impl<'a> Writer<'a> {
     ) -> Result<Applied> {
         let position = Applied { load: self.load, segment, index, time_ms };
         self.step(Bucket(0), Step { position, ..Step::default() }).await
+    }
+
+    /// Makes the ring refuse reads of `keys`, and serve all others.
+    pub(super) async fn set_loading(&self, keys: Option<Loading>) -> Result<()> {
+        Ok(self.node.set_loading(self.id, keys).await?)
     }
 
     async fn step(&self, bucket: Bucket, step: Step) -> Result<Applied> {
