@@ -325,7 +325,19 @@ async fn a_standby_follows_ranks_files_and_records_and_starts_again_after_a_gap(
     until("a new chain begins", async || primary.shipper.needs_base().await).await;
     assert!(primary.shipper.status().unwrap().gap.is_some());
     primary.add_base("third").await;
-    until("the promotion", async || standby.promote(None).await.is_ok_and(|it| it.is_some())).await;
+    let promoted =
+        until("the promotion", async || standby.promote(None).await.is_ok_and(|it| it.is_some()));
+    // The directory exists before and after the reload.
+    let missed = async {
+        let mut reads = tokio::time::interval(Duration::from_millis(2));
+        while !matches!(copy.type_of("replays").await, Ok(None)) {
+            reads.tick().await;
+        }
+    };
+    tokio::select! {
+        _ = promoted => {}
+        () = missed => panic!("a key was missing during the reload"),
+    }
     assert_eq!((rank().await, file("rematch").await.unwrap()), (None, b"0:0".to_vec()));
     assert!(file("final").await.is_err());
     assert_eq!(nodes[2].increment("bank", 1).await.unwrap(), 1);

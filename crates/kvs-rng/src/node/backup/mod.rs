@@ -109,6 +109,9 @@ impl Node {
         if let Some(restore) = self.restore() {
             return Err(DbaError::Restoring { reason: restore.to_string() });
         }
+        if let Some(layout) = self.layout().filter(|it| it.states().loading().is_some()) {
+            return Err(layout.still_loading());
+        }
         let snapshots = self.snapshots.clone();
         // If the caller gives up, the members must still be told to resume.
         uncancelled(Box::pin(async move { snapshots.take().await })).await

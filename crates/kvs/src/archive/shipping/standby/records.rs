@@ -83,7 +83,8 @@ impl<'a> RecordSync<'a> {
 
     /// Deletes the existing records before `end`, or all that are left.
     async fn delete_before(&mut self, end: Option<&Key>) -> Result<()> {
-        let (kvs, hashing, options) = (self.kvs, self.hashing, CallOptions::default());
+        let (kvs, hashing, mut options) = (self.kvs, self.hashing, CallOptions::default());
+        options.restore = Some(self.writer);
         let is_before = |key: &Key| {
             end.is_none_or(|end| {
                 (hashing.bucket(key.partition()), key) < (hashing.bucket(end.partition()), end)

@@ -33,7 +33,7 @@ pub enum StandbyPhase {
     /// It has no base yet, or its follower hasn't reported since this node started.
     #[default]
     Waiting,
-    /// It is loading a base, so reads miss keys.
+    /// It is loading a base, so reads are refused. Below feature level 5, they miss keys.
     Loading,
     /// It is applying segments.
     Following,

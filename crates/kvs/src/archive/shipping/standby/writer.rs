@@ -162,9 +162,10 @@ impl<'a> Writer<'a> {
         write_records(self.kvs, self.id, deleted).await
     }
 
-    /// Replaces all data with that of a base.
+    /// Replaces all data with that of a base. Reads are refused until the caller [opens](Self::set_loading) the keys.
     #[boxed]
     pub(super) async fn load(&self, archive: ArchiveReader, users: BaseUsers) -> Result<()> {
+        self.set_loading(Some(Loading::All)).await?;
         self.clear(users).await?;
         let (mut pages, mut records) =
             (archive.all_pages(|_| {}), RecordSync::new(self.kvs, self.id, self.hashing, true));
