@@ -64,6 +64,7 @@
 mod bulk;
 mod changelog;
 mod command;
+mod events;
 mod execute;
 mod executor;
 mod expiry_timers;

@@ -25,7 +25,8 @@ pub enum Topic {
     Commits,
     /// The key has expired. The store keeps expiry timers only while this topic has a subscriber.
     Expiries,
-    /// A front end has run a command on the key.
+    /// A client has run a command on the key. An event from the key's owner starts with the letter of its class and a colon, as
+    /// in `h:hset`, because the owner may not know which classes are on.
     Commands,
 }
 
@@ -60,6 +61,8 @@ pub struct KeyEvents {
     /// One bit for each topic that has a subscriber.
     topics: AtomicU8,
     subscribed: Notify,
+    /// The letters of the classes of writes that are published, if a Redis port has told this store.
+    classes: RwLock<Option<String>>,
 }
 
 #[derive(Default)]
@@ -109,6 +112,31 @@ impl KeyEvents {
     #[inline]
     pub fn is_wanted(&self, topic: Topic) -> bool {
         self.topics.load(Ordering::SeqCst) & topic.bit() != 0
+    }
+
+    /// Sets the letters of the classes of writes that subscribers want. By default, they want all.
+    pub fn set_classes(&self, letters: String) {
+        *self.classes.write() = Some(letters);
+    }
+
+    /// Returns whether any write can cause an event of [`Topic::Commands`].
+    #[inline]
+    pub fn wants_writes(&self) -> bool {
+        self.is_wanted(Topic::Commands)
+            && self.classes.read().as_ref().is_none_or(|it| !it.is_empty())
+    }
+
+    /// Returns whether subscribers want the class that `event` starts with.
+    pub fn wants_class_of(&self, event: &str) -> bool {
+        self.classes
+            .read()
+            .as_ref()
+            .is_none_or(|it| it.chars().any(|class| event.starts_with(class)))
+    }
+
+    /// Reports that a write may have been committed without its events.
+    pub fn missed_write(&self) {
+        self.for_each(Topic::Commands, |queue| queue.report(Gap::Unreported));
     }
 
     /// Waits until `topic` has a subscriber.

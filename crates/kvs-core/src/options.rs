@@ -72,6 +72,13 @@ pub struct CallOptions {
     /// options.has_fallback = true;
     /// ```
     pub has_fallback: bool,
+    /// Whether the entity's owner publishes the keyspace events of this write. A store sets this itself while notifications
+    /// are on, and a ring needs feature level 5 for it.
+    ///
+    /// ```
+    /// assert!(!kvs_core::CallOptions::default().reports_events);
+    /// ```
+    pub reports_events: bool,
 }
 
 impl CallOptions {

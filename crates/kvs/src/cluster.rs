@@ -193,7 +193,8 @@ impl Kvs {
         let mut limits = Config::default();
         limits.held_bytes_max = Pool::Replication.bytes().max(limits.message_bytes_max);
         let sharding = Sharding::new(owners.clone(), env.clone(), limits);
-        let entities = start_entities(entities, &owners, &sharding, &env);
+        let entities =
+            start_entities(entities.clone(), &owners, &sharding, &env).with_events(entities);
         let kvs = Self::from_node(node, sharding, entities, copies, env);
         crate::internal::key_events::publisher::serve_peers(kvs.key_events(), &*owners);
         kvs

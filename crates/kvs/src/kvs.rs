@@ -83,9 +83,9 @@ impl Kvs {
                 &shared,
                 |_| None,
             ),
+            entities: shared.with_events(Arc::new(entities.clone())),
             mode: Mode::Embedded { store, entities },
             records,
-            entities: shared,
             env,
         }
     }
@@ -106,7 +106,7 @@ impl Kvs {
         let started = crate::search::cluster::NodeIndexes::start(
             &sharding,
             node.logs(),
-            entities.clone(),
+            entities.without_events(),
             Arc::new(crate::chunks::Chunks(records.clone())),
             copies,
             env.clone(),
@@ -578,19 +578,24 @@ impl Kvs {
         let dir = dir.into();
         #[cfg(feature = "search")]
         if let Some(index) = crate::search::index_in(&dir) {
-            return kvs_search::Indexes::protect(index, self.index_files(index));
+            return kvs_search::Indexes::protect(index, self.unprotected_files(dir.clone()));
         }
         self.unprotected_files(dir)
     }
 
     /// Like [`files`](Self::files), but allows writes to the directory of a search index.
     pub(crate) fn unprotected_files(&self, dir: impl Into<Vec<u8>>) -> Files {
+        self.files_of(&self.entities, dir.into())
+    }
+
+    /// Returns a directory whose commands go through `entities`.
+    pub(crate) fn files_of(&self, entities: &Executor, dir: Vec<u8>) -> Files {
         let chunks: Arc<dyn Dba> = match &self.mode {
             Mode::Embedded { store, .. } => Arc::new(store.rows(RowKind::Chunk)),
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => Arc::new(crate::chunks::Chunks(self.records.clone())),
         };
-        self.entities.files(dir, chunks, self.env.clone())
+        entities.files(dir, chunks, self.env.clone())
     }
 
     /// Returns the executor behind the typed handles, for code that must work on both a local store and a server

@@ -136,11 +136,12 @@ pub(super) const MODULES: &[Layer] = &[
 /// The modules of `kvs-consistency`, in the same order.
 pub(super) const COMMANDS: &[Layer] = &[
     module("limits", "size limits of commands and replies", &[]),
+    module("events", "records and publishes the keyspace events of typed writes", &[]),
     module("protocol", "the payloads of the commands that belong to no data type", &[]),
     module(
         "registry",
         "the list of data types, from which `Command` and its dispatch are generated; `Failure`",
-        &["protocol"],
+        &["protocol", "events"],
     ),
     module("reply", "replies and their encoding", &["registry"]),
     module(
@@ -152,14 +153,14 @@ pub(super) const COMMANDS: &[Layer] = &[
     module(
         "command",
         "encoding, classifying and applying a command",
-        &["limits", "protocol", "registry", "reply"],
+        &["limits", "protocol", "registry", "reply", "events"],
     ),
     module("timers", "stored timers for the closings of boards", &["registry"]),
     module("expiry_timers", "timers that report expired keys", &["timers"]),
     module(
         "transaction",
         "the owner's side of transactions, and leases",
-        &["timers", "expiry_timers", "protocol", "registry", "reply", "changelog"],
+        &["timers", "expiry_timers", "protocol", "registry", "reply", "changelog", "events"],
     ),
     module(
         "execute",
@@ -173,6 +174,7 @@ pub(super) const COMMANDS: &[Layer] = &[
             "timers",
             "expiry_timers",
             "transaction",
+            "events",
         ],
     ),
     module("redis_settings", "the settings that all Redis ports of a ring share", &[]),

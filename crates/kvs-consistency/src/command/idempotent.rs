@@ -11,6 +11,7 @@ use kvs_core::entity::{Rows, Scope};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, IdempotencyKey, Result};
 
+use crate::events::{KeyState, Recorder};
 use crate::protocol::{BuildCommand, KeyCommand, ReplyCommand};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
@@ -88,6 +89,7 @@ impl Command {
         scope: &Arc<Scope>,
         name: &[u8],
         env: &Env,
+        recorder: Option<&mut Recorder>,
     ) -> Result<Answer, Failure> {
         if let Some(request) = &request {
             match Box::pin(idempotency::find(&Rows::new(scope.clone(), name), request)).await {
@@ -96,6 +98,12 @@ impl Command {
                 Err(error) => return refuse(error.into(), scope),
             }
         }
+        let recording = match recorder.and_then(|recorder| Some((recorder, self.event()?))) {
+            Some((recorder, event)) => {
+                Some((recorder, event, Box::pin(KeyState::read(scope, name, env)).await?))
+            }
+            None => None,
+        };
         let is_final = self.final_refusals();
         let applied = self.apply(scope.clone(), name, &CallOptions::default(), env).await;
         let answer = match applied {
@@ -106,11 +114,19 @@ impl Command {
             Err(failure) if !is_final(&failure) => return refuse(failure, scope),
             applied => applied.or_else(|failure| refuse(failure, scope))?,
         };
+        // Checked before the reply is stored, which is no change to the key.
+        let after = match recording.is_some() && scope.has_new_writes() {
+            true => Some(Box::pin(KeyState::read(scope, name, env)).await?),
+            false => None,
+        };
         if let Some(request) = &request {
             match idempotency::writes(request, &answer.bytes(), env.clock.now_ms()) {
                 Ok(writes) => scope.add(writes),
                 Err(error) => return refuse(error.into(), scope),
             }
+        }
+        if let Some(((recorder, event, before), after)) = recording.zip(after) {
+            recorder.add_write(name, event, before, after);
         }
         Ok(answer)
     }

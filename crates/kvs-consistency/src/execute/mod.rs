@@ -16,6 +16,7 @@ use kvs_core::{Batch, CallOptions, Database, Dba, EntityStore, Result, Value};
 use tokio::task::coop::consume_budget;
 
 use crate::changelog;
+use crate::events::{Recorder, publish_after};
 use crate::expiry_timers;
 use crate::protocol::{BuildCommand, ReplyCommand};
 use crate::registry::{Command, Failure};
@@ -149,7 +150,7 @@ type Starting<'a> = Either<
 /// Runs a command and submits it. Without a `turn`, it first waits for the entity's lock.
 ///
 /// A command that has the lock, and needs only a header that is in memory, is submitted before this returns, unless it
-/// moves an expiry timer.
+/// moves an expiry timer or reports events.
 fn begin<'a>(
     store: &'a dyn EntityStore,
     name: &'a Arc<[u8]>,
@@ -166,7 +167,9 @@ fn begin<'a>(
         return Either::Left(ready(Err(error.into())));
     }
     let stored = || store.rows_of(&turn).try_get(name, &header::CLUSTERING)?.ok();
-    if command.is_header_only()
+    let recorder = Recorder::for_call(store, options).filter(|_| !command.is_query());
+    if recorder.is_none()
+        && command.is_header_only()
         && store.cluster().is_open(name)
         && let Some(header) = store.header_of(&turn).or_else(stored)
         && !header.as_deref().is_some_and(|header| command.needs_rows(header))
@@ -186,7 +189,15 @@ fn begin<'a>(
             submit(store, turn, reply, writes, log_writes)
         }));
     }
-    Either::Right(Box::pin(with_rows(store, name, command.into_owned(), turn, digest, env)))
+    Either::Right(Box::pin(with_rows(
+        store,
+        name,
+        command.into_owned(),
+        turn,
+        digest,
+        env,
+        recorder,
+    )))
 }
 
 /// Waits for the locks that a command needs, and then [runs](begin) it.
@@ -229,6 +240,7 @@ async fn with_rows(
     turn: Turn,
     digest: u64,
     env: &Env,
+    mut recorder: Option<Box<Recorder>>,
 ) -> Result<Started<Answer>, Failure> {
     let (command, request) = command.split_key()?;
     if !store.cluster().is_open(name) {
@@ -240,7 +252,7 @@ async fn with_rows(
     }
     let (is_logged, is_invisible) = (command.is_logged(), command.is_invisible());
     let scope = Arc::new(Scope::new(name.clone(), store.rows_of(&turn)));
-    let answer = command.apply_once(request, &scope, name, env).await?;
+    let answer = command.apply_once(request, &scope, name, env, recorder.as_deref_mut()).await?;
     let mut log_writes = match is_logged && changelog::may_have_followers(store, name) {
         true => changelog::writes_for(store, &BTreeSet::from([name.clone()]), env).await?,
         false => Vec::new(),
@@ -258,7 +270,9 @@ async fn with_rows(
         ))
         .await?;
     }
-    submit(store, turn, StoredReply::new(digest, answer), writes, log_writes)
+    let (answer, submitted) =
+        submit(store, turn, StoredReply::new(digest, answer), writes, log_writes)?;
+    Ok((answer, publish_after(submitted, recorder)))
 }
 
 fn submit(

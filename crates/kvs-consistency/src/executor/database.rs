@@ -1,13 +1,13 @@
-//! Views of the numbered databases, and of one pipelined request.
+//! Views of the numbered databases, of one pipelined request, and with or without keyspace events.
 
 use std::sync::Arc;
 
 use kvs_core::entity::PendingCommits;
-use kvs_core::Database;
+use kvs_core::{Database, EntityStore};
 
 use super::Executor;
 use crate::routing::database::{split_view, view};
-use crate::routing::{JobRouter, Pipelined};
+use crate::routing::{JobRouter, Pipelined, Reporting};
 
 impl Executor {
     /// Returns an executor for the keys of `database`, in the same store or transaction. A new executor is in database 0.
@@ -45,6 +45,40 @@ impl Executor {
     #[must_use]
     pub fn all_databases(&self) -> Self {
         Self(split_view(&self.0).1, self.claim(), true)
+    }
+
+    /// Returns an executor whose writes cause keyspace events while `store`, which is this process's own, has subscribers.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let store = Arc::new(LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity))));
+    /// let entities = Executor::local(store.clone(), Env::system()).with_events(store);
+    /// entities.register::<u64>("reported").set(&7).await?;
+    /// entities.without_events().register::<u64>("silent").set(&7).await?;
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    #[must_use]
+    pub fn with_events(&self, store: Arc<dyn EntityStore>) -> Self {
+        let Some(subscribers) = store.change_logs().key_events().cloned() else {
+            return self.clone();
+        };
+        let (database, inner) = split_view(&self.without_events().0);
+        Self(
+            view(database, Arc::new(Reporting { inner, store, subscribers })),
+            self.claim(),
+            self.2,
+        )
+    }
+
+    /// Reverses [`with_events`](Self::with_events), which has an example.
+    #[must_use]
+    pub fn without_events(&self) -> Self {
+        let (database, router) = split_view(&self.0);
+        let Some(inner) = router.without_events() else { return self.clone() };
+        Self(view(database, inner), self.claim(), self.2)
     }
 
     /// Returns whether listings must leave out the reserved names.

@@ -8,6 +8,7 @@
 
 mod board;
 mod dispatch;
+mod event_names;
 mod failure;
 mod replies;
 mod shareable;

@@ -76,6 +76,12 @@ pub trait Entities: Send + Sync + 'static {
         None
     }
 
+    /// If this router adds keyspace events to the writes of another, returns that one.
+    /// [`Executor::with_events`](crate::Executor::with_events) has an example.
+    fn without_events(&self) -> Option<Arc<dyn Entities>> {
+        None
+    }
+
     /// Returns the names of all buckets' change logs, if this process knows them.
     fn ledgers(&self) -> Vec<Arc<[u8]>> {
         Vec::new()

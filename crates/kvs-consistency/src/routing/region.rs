@@ -9,7 +9,7 @@ use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use kvs_sharding::{Call, Handled, Handler, Region};
 
 use super::entities::Entities;
-use super::{restore, session};
+use super::{reporting, restore, session};
 use crate::execute::{finish, start};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
@@ -58,7 +58,9 @@ impl EntityHandler {
         let (name, mut options) = (call.entity().clone(), call.options());
         Handled::Later(Box::pin(async move {
             let (restore, command) = restore::split(&message);
+            let (reports_events, command) = reporting::split(command);
             let (command, session) = session::command(command);
+            options.reports_events = reports_events;
             options.restore = restore;
             options.session.clone_from(&session);
             match finish(leases.start(&*store, &name, command, options, &env).await).await {
@@ -79,12 +81,14 @@ impl Handler for EntityHandler {
 
     async fn handle(&self, (): &mut (), Raw(message): Raw, call: &Call) -> Handled<Raw> {
         let (restore, command) = restore::split(&message);
+        let (reports_events, command) = reporting::split(command);
         let (command, session) = session::command(command);
         if Command::is_lease(command) {
             return self.lease(message, call);
         }
         let mut options = call.options();
         options.restore = restore;
+        options.reports_events = reports_events;
         options.session.clone_from(&session);
         let name = call.entity().clone();
         let started = start(&*self.store, name, command, &options, &self.env).await;
@@ -110,12 +114,12 @@ impl Handler for EntityHandler {
     }
 
     fn only_reads(&self, Raw(message): &Raw) -> bool {
-        let (command, _) = session::command(restore::split(message).1);
+        let (command, _) = session::command(reporting::split(restore::split(message).1).1);
         Command::from_bytes(command).is_ok_and(|command| command.is_query())
     }
 
     fn is_idempotent(&self, Raw(message): &Raw) -> bool {
-        let (command, _) = session::command(restore::split(message).1);
+        let (command, _) = session::command(reporting::split(restore::split(message).1).1);
         Command::from_bytes(command).is_ok_and(|command| command.is_idempotent())
     }
 
@@ -166,6 +170,7 @@ impl Entities for EntityRegion {
         }
         let session = options.session.as_ref();
         let message = if session.is_some() { session::message(command) } else { command };
+        let message = reporting::wrap(options.reports_events, message);
         let message = restore::wrap(options.restore, message);
         let reply = self.send_with(name, Raw(message), options).await;
         let Raw(reply) = reply.map_err(DbaError::from)?;

@@ -15,6 +15,7 @@ use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result};
 use super::growth::Growth;
 use super::{Names, refused};
 use crate::changelog;
+use crate::events::{Recorder, publish_after};
 use crate::expiry_timers;
 use crate::protocol::transaction::{Unchanged, Watched};
 use crate::protocol::{BuildCommand, KeyCommand};
@@ -37,6 +38,7 @@ pub(crate) struct Open {
     growth: Growth,
     /// The holder of the fences that the commit ends.
     unfences: Option<u64>,
+    recorder: Option<Box<Recorder>>,
 }
 
 /// The result of beginning a transaction.
@@ -58,7 +60,7 @@ impl Open {
         options: &CallOptions,
     ) -> Result<Opened> {
         let begun = store.transactions().begin_all(names.clone(), options).await?;
-        Self::of(store, begun, names, unchanged).await
+        Self::of(store, begun, names, unchanged, options).await
     }
 
     /// Like [`begin`](Self::begin), for a caller that already holds the locks.
@@ -67,6 +69,7 @@ impl Open {
         begun: Begun,
         names: Names,
         unchanged: &Unchanged,
+        options: &CallOptions,
     ) -> Result<Opened> {
         let turn = match begun {
             Begun::Turn(turn) => turn,
@@ -75,8 +78,17 @@ impl Open {
         let rows = store.rows();
         let scopes = names.into_iter().map(|name| (name, None)).collect();
         let (logged, growth) = (Names::new(), Growth::default());
-        let mut open =
-            Self { turn, rows, scopes, logged, ops: 0, bytes: 0, growth, unfences: None };
+        let mut open = Self {
+            turn,
+            rows,
+            scopes,
+            logged,
+            ops: 0,
+            bytes: 0,
+            growth,
+            unfences: None,
+            recorder: Recorder::for_call(store, options),
+        };
         for (name, watched) in unchanged {
             let scope = open.scope(name)?;
             if !store.transactions().is_unchanged(name, watched.number)
@@ -169,6 +181,7 @@ impl Open {
                 // The garbage collector deletes the other rows.
                 self.logged.insert(name.clone());
                 self.add(&scope, Batch::new().delete(header::CLUSTERING).making_room())?;
+                self.record(name, "g:del");
                 return Ok(Answer::value(true));
             }
             Command::At { query, .. } => Command::from_bytes(&query.0)?,
@@ -184,6 +197,13 @@ impl Open {
             }
             // Boxed to keep the future of every other command small.
             let is_found = Box::pin(self.copy_or_move(&other, name, is_moved, env)).await?;
+            if is_found && other != *name {
+                self.record(name, "n:new");
+                if is_moved {
+                    self.record(&other, "g:rename_from");
+                }
+                self.record(name, if is_moved { "g:rename_to" } else { "g:copy_to" });
+            }
             return Ok(Answer::value(is_found));
         }
         let (command, request) = match command.split_key() {
@@ -192,7 +212,8 @@ impl Open {
         };
         let (is_logged, movement) = (command.is_logged(), command.movement());
         let _undo_if_cancelled = UndoOnDrop(&scope);
-        let answer = command.apply_once(request, &scope, name, env).await?;
+        let answer =
+            command.apply_once(request, &scope, name, env, self.recorder.as_deref_mut()).await?;
         if let Some(marked) = scope.mark() {
             if is_logged {
                 self.logged.insert(name.clone());
@@ -203,6 +224,10 @@ impl Open {
             self.scopes.insert(name.clone(), None);
         }
         Ok(answer)
+    }
+
+    fn record(&mut self, name: &[u8], event: &'static str) {
+        self.recorder.iter_mut().for_each(|recorder| recorder.add(name, event));
     }
 
     /// Returns whether the transaction has to economize on rows and memory, as a script that empties a long queue does.
@@ -269,6 +294,7 @@ impl Open {
     pub(super) fn clear(&mut self) {
         self.scopes.values_mut().for_each(|scope| *scope = None);
         self.logged.clear();
+        self.recorder.iter_mut().for_each(|recorder| recorder.clear());
         (self.ops, self.bytes, self.growth, self.unfences) = (0, 0, Growth::default(), None);
     }
 
@@ -314,7 +340,8 @@ impl Open {
             writes.push((name, if self.growth.is_none() { batch.making_room() } else { batch }));
         }
         writes.extend(marks);
-        Ok(self.submitted(store, writes, result))
+        let recorder = self.recorder.take();
+        Ok(publish_after(self.submitted(store, writes, result), recorder))
     }
 
     fn submitted(

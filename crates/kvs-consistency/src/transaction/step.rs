@@ -63,7 +63,7 @@ pub(super) async fn run_step(
         Some(turn) => store.cluster().resume(turn, options).await?,
         None => store.transactions().begin_all(names.clone(), options).await?,
     };
-    let mut open = match Open::of(store, begun, names, &unchanged).await? {
+    let mut open = match Open::of(store, begun, names, &unchanged, options).await? {
         Opened::Open(open) => open,
         Opened::Done(result) => {
             let kept = StoredReply::from_bytes(&result)?;

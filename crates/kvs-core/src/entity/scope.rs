@@ -94,6 +94,7 @@ impl Scope {
     /// scope.add(Batch::new().put("a", "one"));
     /// assert_eq!(scope.mark().map(|marked| (marked.rows, marked.bytes)), Some((1, 4)));
     /// scope.add(Batch::new().put("a", "two").put("b", "three"));
+    /// assert!(scope.has_new_writes());
     /// scope.undo();
     /// assert_eq!(scope.take(), Batch::new().put("a", "one"));
     /// ```
@@ -104,6 +105,11 @@ impl Scope {
     /// Keeps the writes to a [shared](Self::shared) scope since the last mark. Returns their effect, if there were any.
     pub fn mark(&self) -> Option<Marked> {
         self.undo_log.as_ref()?.lock().mark()
+    }
+
+    /// Returns whether [`undo`](Self::undo) would discard any writes. See [`shared`](Self::shared) for an example.
+    pub fn has_new_writes(&self) -> bool {
+        self.undo_log.as_ref().map_or_else(|| !self.is_empty(), |log| log.lock().has_writes())
     }
 
     /// Discards the writes since the last [mark](Self::mark), or all writes unless the scope is [shared](Self::shared).

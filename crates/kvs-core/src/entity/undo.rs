@@ -49,6 +49,10 @@ impl UndoLog {
         });
     }
 
+    pub(super) fn has_writes(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Keeps the writes, and returns their effect.
     pub(super) fn mark(&mut self) -> Option<Marked> {
         self.0.take().map(|unmarked| unmarked.change)

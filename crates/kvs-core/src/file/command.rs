@@ -28,6 +28,19 @@ const LIST_MAX: u32 = 1_024;
 #[serde(transparent)]
 pub struct DirectoryCommand(pub(super) Step);
 
+/// Returns the class and name of the command's keyspace event. Only the step that changes a file has one.
+pub fn directory_event(command: &DirectoryCommand) -> Option<&'static str> {
+    match &command.0 {
+        Step::Commit { mode: Mode::Append, .. }
+        | Step::CommitIfUnchanged { mode: Mode::Append, .. } => Some("d:file.append"),
+        Step::Commit { .. } | Step::CommitIf { .. } | Step::CommitIfUnchanged { .. } => {
+            Some("d:file.put")
+        }
+        Step::Delete { .. } | Step::DeleteIfUnchanged { .. } => Some("d:file.del"),
+        _ => None,
+    }
+}
+
 /// The reply to a [`DirectoryCommand`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]

@@ -87,7 +87,7 @@
 mod access;
 pub(crate) mod chunks;
 mod cleanup;
-mod command;
+pub(crate) mod command;
 mod conditional;
 mod directory;
 mod draft;

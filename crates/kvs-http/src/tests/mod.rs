@@ -9,6 +9,7 @@ mod events;
 mod export;
 mod feed_entries;
 mod idempotency;
+mod keyspace_events;
 mod leagues;
 mod max_age;
 mod openapi;

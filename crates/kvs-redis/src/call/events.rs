@@ -178,6 +178,18 @@ fn has_other_classes(command: &Command, request: &Request) -> bool {
 }
 
 impl Call {
+    /// Like [`entities`](Self::entities), for the encoded commands of a typed client. Their owners report their events.
+    pub(crate) fn reporting_entities(&self) -> Cow<'_, Executor> {
+        if self.transaction.is_some() || !self.server.settings.notifications().publishes_writes() {
+            return Cow::Borrowed(self.entities());
+        }
+        let entities = self.server.reporting.database(self.entities().selected());
+        Cow::Owned(match &self.pipelined {
+            Some((pending, _)) => entities.pipelined(pending.clone()),
+            None => entities,
+        })
+    }
+
     /// Returns the reporter for the request's first key.
     pub(crate) fn events(&self) -> Reporter<'_> {
         self.reporter(|recorder| recorder.names.first().map_or(&[][..], Vec::as_slice).into())

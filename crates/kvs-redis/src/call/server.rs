@@ -66,6 +66,8 @@ pub(crate) struct Server {
     databases: Vec<Executor>,
     /// The same during a move, whose target admits only the commands that have pulled their keys.
     pulling: Vec<Executor>,
+    /// The executor whose writes get their keyspace events from the owner. Redis commands report their own, and never use it.
+    pub(crate) reporting: Executor,
 }
 
 impl Server {
@@ -78,8 +80,11 @@ impl Server {
         users: impl Into<Users>,
         env: Env,
     ) -> Self {
+        let reporting = kvs.entities().clone();
+        let kvs = kvs::internal::key_events::without_events(&kvs);
         Self {
             commands,
+            reporting,
             run_batch,
             telemetry: Telemetry::new(commands, &env),
             records: Arc::new(kvs.records()),

@@ -203,6 +203,7 @@ impl Server {
         if was_moving && settings.phase == MovePhase::Idle && flags.publishes("x") {
             notifications::report_gap(&self.messaging.pubsub.broker);
         }
+        self.messaging.key_events.set_classes(flags.write_classes());
         if has_new_database || settings.phase == MovePhase::Draining {
             self.drain(settings.database).await;
             self.kvs.node().inspect(|node| node.logs().clear_join_warning());

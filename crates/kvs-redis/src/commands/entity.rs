@@ -48,7 +48,7 @@ async fn exec(call: &mut Call, request: Request) -> CommandResult {
         && !call.user.is_stored()
         && !entities::Command::is_directory(&command);
     let response = if is_opaque {
-        call.entities().execute(&name.into(), command, &options).await?
+        call.reporting_entities().execute(&name.into(), command, &options).await?
     } else {
         let command = entities::Command::from_bytes(&command)?;
         Box::pin(entity_access::run(call, &name, command, &options)).await?
@@ -124,7 +124,7 @@ async fn run_batch(
     // Only the replies to a restricted user depend on their commands.
     let sent = if sees_everything(&call.user) { Vec::new() } else { commands.clone() };
     let has_keys = commands.iter().all(|(_, command)| command.has_key());
-    let mut running = call.entities().run_all::<Raw>(commands);
+    let mut running = call.reporting_entities().run_all::<Raw>(commands);
     let (mut replies, mut bytes) = (Vec::new(), 0);
     while let Some(result) = running.next().await {
         let is_retryable = result.as_ref().is_err_and(entities::Failure::is_retryable);

@@ -224,7 +224,8 @@ pub(super) async fn run(
         _ => {}
     }
     let command = authorize(call, name, command).await?;
-    let answer = call.entities().execute(&name.into(), command.to_bytes()?, options).await?;
+    let answer =
+        call.reporting_entities().execute(&name.into(), command.to_bytes()?, options).await?;
     if let Command::Directory(query) = &command
         && let Ok(found) = answer.read()
     {

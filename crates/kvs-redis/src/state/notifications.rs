@@ -20,6 +20,8 @@ use super::pubsub::{Broker, Kind, Message};
 pub(crate) const LETTERS: &str = "g$lshzxetdnKEm";
 /// The classes that the letter `A` stands for.
 const ALL: &str = "g$lshzxetd";
+/// The classes of the events of writes.
+const WRITES: &str = "g$lshztdn";
 
 /// A value of `notify-keyspace-events`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,7 +47,12 @@ impl Flags {
 
     /// Returns whether any write causes an event.
     pub(crate) fn publishes_writes(self) -> bool {
-        self.publishes("g$lshztdn")
+        self.publishes(WRITES)
+    }
+
+    /// Returns the letters of the enabled classes of writes.
+    pub(crate) fn write_classes(self) -> String {
+        WRITES.chars().filter(|it| self.has(*it)).collect()
     }
 }
 
@@ -64,6 +71,11 @@ pub(crate) fn deliver(page: Page, settings: RedisSettings, broker: &Broker, user
         users.current(client.activity().user.as_ref()?)
     };
     for (Bytes(name), event) in page.events.into_iter().take_while(|_| broker.subscribers() > 0) {
+        let event = match event.split_once(':') {
+            Some((class, _)) if !flags.publishes(class) => continue,
+            Some((_, event)) => event,
+            None => &*event,
+        };
         let ((database, key), event) = (Database::split(&name), event.to_ascii_lowercase());
         // A key that has yet to move already belongs to its new database.
         let is_moving = database.is_zero() && settings.phase != MovePhase::Idle;

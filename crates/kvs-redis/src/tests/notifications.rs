@@ -144,6 +144,40 @@ async fn the_events_of_writes_match_redis() {
     ring.stop().await;
 }
 
+/// The writes arrive at the owner and at another node, from the same process (as those of HTTP do) and from a client.
+#[tokio::test(flavor = "multi_thread")]
+async fn typed_writes_cause_each_event_once() {
+    let ring = Ring::start::<3>().await;
+    let (mut raw, mut subscriber) = enable(ring.ports[0].address(), "EAn").await;
+    let client = super::remote::remote(&[ring.ports[1].address().to_string()]);
+    let options = kvs::CallOptions::default();
+    for (n, entities) in
+        [ring.nodes[2].entities(), ring.nodes[0].entities(), &client].into_iter().enumerate()
+    {
+        let entities = entities.database(kvs::Database::new(1).unwrap());
+        let key = kvs::IdempotencyKey::new(["first", "second", "third"][n]).unwrap();
+        for _retry in 0..2 {
+            let once = options.clone().idempotency_key(key.clone());
+            entities.register::<i64>("a").with(once).increment(1).await.unwrap();
+        }
+        assert!(!entities.register::<i64>("a").compare_and_set(Some(&7), Some(&8)).await.unwrap());
+        for commits in [false, true] {
+            let step = entities.transaction(["a", "s"], &options).await.unwrap();
+            step.register::<i64>("a").delete().await.unwrap();
+            step.set::<String>("s").add("ada").await.unwrap();
+            if commits {
+                step.commit().await.unwrap();
+            }
+        }
+        entities.set::<String>("s").pop(1).await.unwrap();
+        let expected = ["1 new a", "1 incrby a", "1 del a", "1 new s", "1 sadd s", "1 spop s"];
+        assert_eq!(subscriber.events_before("del s").await, expected, "{n}");
+    }
+    raw.prepare("SELECT 1; SET k v; DEL k").await;
+    assert_eq!(subscriber.events_before("del k").await, ["1 new k", "1 set k"]);
+    ring.stop().await;
+}
+
 #[tokio::test]
 async fn the_letters_select_the_events() {
     let listening = start(server(None)).await;

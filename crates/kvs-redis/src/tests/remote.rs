@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::*;
 
 /// Returns an executor for the servers at these addresses.
-fn remote(addresses: &[String]) -> Executor {
+pub(super) fn remote(addresses: &[String]) -> Executor {
     remote_by(addresses, Env::system())
 }
 

@@ -209,7 +209,7 @@ impl Kvs {
     /// Returns the files of the index `name`. Unlike [`files`](Self::files), this handle can change them.
     #[doc(hidden)]
     pub fn index_files(&self, name: &str) -> Files {
-        self.unprotected_files(Indexes::directory(name))
+        self.files_of(&self.entities.without_events(), directory_of(name))
     }
 
     /// Returns where the index `name` gets its documents, without loading the index.

@@ -190,3 +190,15 @@ async fn an_index_follows_a_table_by_name() {
     assert!(kvs.remove_index("i").await.unwrap());
     assert_eq!(rows(&kvs, "players").await, 1 + 5);
 }
+
+#[cfg(feature = "cluster")]
+#[tokio::test]
+async fn the_files_of_an_index_have_no_keyspace_events() {
+    let kvs = Kvs::memory();
+    let subscription = kvs.key_events().subscribe(&[kvs::internal::key_events::Topic::Commands]);
+    kvs.index::<String>("matches", &Fields::new().text("home")).await.unwrap();
+    assert!(kvs.remove_index("matches").await.unwrap());
+    kvs.increment("goals", 1).await.unwrap();
+    let events = subscription.next().await.events;
+    assert!(events.iter().all(|(name, _)| name.0 == b"goals"), "{events:?}");
+}

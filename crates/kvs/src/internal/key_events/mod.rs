@@ -53,6 +53,11 @@ impl Kvs {
     }
 }
 
+/// Returns a handle whose writes cause no keyspace events, for a caller that reports its own.
+pub fn without_events(kvs: &Kvs) -> Kvs {
+    Kvs { entities: kvs.entities.without_events(), ..kvs.clone() }
+}
+
 /// Held by each task that the subscriber still waits for.
 type Starting = Option<mpsc::Sender<()>>;
 
