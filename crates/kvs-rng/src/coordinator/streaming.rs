@@ -5,6 +5,9 @@
 //! pull finds it. The replicas that were read have permanently left the previous layout, so that layout can no longer
 //! form a quorum.
 //!
+//! The final pull also reads every outgoing replica that is up. Such a replica may have the only complete copy of an
+//! unacknowledged batch, of which read repair has spread single rows.
+//!
 //! A joint bucket needs a larger quorum. Its final pull therefore never waits for buckets that are being copied, and
 //! few buckets are joint at a time: copied buckets advance in batches, every few seconds.
 
@@ -16,10 +19,13 @@ use futures_util::StreamExt;
 use futures_util::future::join;
 use futures_util::stream;
 use kvs_core::env::Background;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Coordinator;
+use super::pull::ReadError;
 use crate::hash::Bucket;
+use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};
 
 /// The number of buckets per stage that are pulled concurrently.
@@ -31,6 +37,11 @@ const BATCH_TIME: Duration = Duration::from_secs(5);
 const IDLE_WAIT: Duration = Duration::from_secs(1);
 /// The delay after a failed pull.
 const PAUSE: Duration = Duration::from_millis(200);
+/// How long a failing outgoing replica delays a rebalance. A node with a bad disk must be able to leave.
+const OUTGOING_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// For each outgoing replica, the time since which all pulls from it have failed.
+type FailingSince = Mutex<BTreeMap<NodeId, Instant>>;
 
 impl Coordinator {
     /// Streams incoming buckets until the handle is dropped.
@@ -43,13 +54,17 @@ impl Coordinator {
 
     /// Streams the incoming buckets of one stage, forever.
     async fn receive_all(&self, stage: Stage) {
+        let failing = FailingSince::default();
         loop {
             let changed = self.inner.layout_changed.notified();
             let layout = self.layout().filter(|layout| layout.progress().is_some());
+            if layout.is_none() {
+                failing.lock().clear();
+            }
             let left = layout.as_deref().map(|layout| self.left_to_receive(layout, stage));
             match (layout, left) {
                 (Some(layout), Some(left)) if !left.is_empty() => {
-                    if !self.receive(&layout, &left).await {
+                    if !self.receive(&layout, &left, &failing).await {
                         sleep(PAUSE).await;
                     }
                 }
@@ -73,15 +88,18 @@ impl Coordinator {
     }
 
     /// Pulls buckets until the layout changes, and returns whether any pull succeeded.
-    async fn receive(&self, layout: &Layout, buckets: &[Bucket]) -> bool {
+    async fn receive(&self, layout: &Layout, buckets: &[Bucket], failing: &FailingSince) -> bool {
         let mut has_read = false;
         for buckets in buckets.chunks(BATCH_BUCKETS) {
             let began = Instant::now();
             let is_time_up = || began.elapsed() >= BATCH_TIME;
-            let mut reads = stream::iter(buckets.iter().copied())
-                .take_while(|_| ready(!is_time_up()))
-                .map(|bucket| async move { (bucket, self.receive_one(layout, bucket).await) })
-                .buffer_unordered(BUCKETS_AT_ONCE);
+            let mut reads =
+                stream::iter(buckets.iter().copied())
+                    .take_while(|_| ready(!is_time_up()))
+                    .map(|bucket| async move {
+                        (bucket, self.receive_one(layout, bucket, failing).await)
+                    })
+                    .buffer_unordered(BUCKETS_AT_ONCE);
             let mut read = Vec::new();
             while let Some((bucket, is_read)) = reads.next().await {
                 read.extend(is_read.then_some(bucket));
@@ -107,7 +125,10 @@ impl Coordinator {
         has_read
     }
 
-    async fn receive_one(&self, layout: &Layout, bucket: Bucket) -> bool {
+    async fn receive_one(&self, layout: &Layout, bucket: Bucket, failing: &FailingSince) -> bool {
+        if !self.pull_outgoing(layout, bucket, failing).await {
+            return false;
+        }
         let is_whole = self.replica().is_whole(bucket);
         let needed = layout.needed_to_receive(bucket, self.id(), is_whole);
         match self.copy_from_others(layout, bucket, needed, needed).await {
@@ -117,6 +138,32 @@ impl Coordinator {
                 false
             }
         }
+    }
+
+    /// Pulls a joint bucket from the live replicas that are about to drop it. Returns `false` if the caller must retry.
+    async fn pull_outgoing(&self, layout: &Layout, bucket: Bucket, failing: &FailingSince) -> bool {
+        let (old, Some(new)) = layout.replica_sets(bucket) else { return true };
+        for &from in old.nodes {
+            if new.nodes.contains(&from) || !self.is_up(from) {
+                continue;
+            }
+            if self.replica().is_damaged(bucket) {
+                return false;
+            }
+            let Err(error) = self.pull_bucket(bucket, layout, from).await else {
+                failing.lock().remove(&from);
+                continue;
+            };
+            tracing::debug!(node = %self.id(), %bucket, %from, %error, "failed to pull from an outgoing replica");
+            if matches!(error, ReadError::Replica(_)) {
+                return false;
+            }
+            let since = *failing.lock().entry(from).or_insert_with(Instant::now);
+            if since.elapsed() < OUTGOING_WAIT_MAX {
+                return false;
+            }
+        }
+        true
     }
 
     /// Records pulled buckets, except those that have changed since.
