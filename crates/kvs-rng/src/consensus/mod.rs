@@ -78,6 +78,7 @@ pub(crate) use disk::{Disk, PATIENCE};
 pub use error::{ConsensusError, FetchError, FoundError, ProposeError};
 pub use machine::held_layout;
 pub use network::{Link, LinkError, MESSAGE_BYTES_MAX};
+pub(crate) use network::{layout_in, layout_request};
 pub use propose::{Admission, AdmitAll, DEADLINE_MAX, Denial, PROPOSALS_MAX};
 pub use recovery::{RecoverError, force_voters};
 

@@ -26,6 +26,7 @@ use super::published::Published;
 use super::runtime::RESPONSE_TIMEOUT;
 use super::wire::{Body, Refusal, Request, Response, SnapshotMessage};
 use crate::identity::NodeId;
+use crate::layout::Layout;
 
 /// The maximum size of a request or response, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
@@ -80,6 +81,19 @@ impl CallError {
     /// Returns whether the request was definitely not executed.
     pub(crate) fn not_served(&self) -> bool {
         matches!(self, Self::Link(LinkError::NotSent(_)) | Self::Refused { .. } | Self::Request(_))
+    }
+}
+
+/// Encodes a request for the layout that a node of any cluster answers.
+pub(crate) fn layout_request() -> Option<Vec<u8>> {
+    format::encode("request", &Request { cluster: None, body: Body::Layout }).ok()
+}
+
+/// Decodes the response to a [`layout_request`].
+pub(crate) fn layout_in(response: &[u8]) -> Option<Layout> {
+    match format::decode("answer", response) {
+        Ok(Response::Layout(Some(layout))) => Some(*layout),
+        _ => None,
     }
 }
 

@@ -57,6 +57,8 @@ pub(crate) struct Gossip {
     tuned_for: usize,
     members: Arc<Members>,
     counters: Counters,
+    /// The last node that sent a packet for another node to this address.
+    pub(super) stray_sender: Option<SocketAddr>,
 }
 
 impl Gossip {
@@ -88,6 +90,7 @@ impl Gossip {
             tuned_for: 0,
             members: Arc::default(),
             counters: Counters::default(),
+            stray_sender: None,
         };
         gossip.timers.arm(Due::Seeds, Duration::ZERO);
         gossip.refresh(Duration::ZERO);
@@ -216,6 +219,7 @@ impl Gossip {
             return self.claims_to_be_us(from);
         }
         if to.node != self.node() {
+            self.stray_sender = Some(from.address);
             return Err(Dropped::Misaddressed { to: to.node, from: from.address });
         }
         let is_unknown = |node| !detector::knows(&self.detector, node);

@@ -121,6 +121,11 @@ impl Membership {
         self.shared.gossip.lock().envelope.set_keys(keys);
     }
 
+    /// Returns a node that has expected another node at this address since the last call.
+    pub(crate) fn take_stray_sender(&self) -> Option<SocketAddr> {
+        self.shared.gossip.lock().stray_sender.take()
+    }
+
     /// Gives suspects more time while this node's own tasks run late.
     pub(crate) fn allow_for(&self, delay: SchedulingDelay) {
         self.shared.gossip.lock().delay = delay;

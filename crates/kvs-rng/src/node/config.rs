@@ -57,6 +57,8 @@ pub struct NodeConfig {
     pub join: Vec<String>,
     /// Whether the first seed in `join` bootstraps a cluster once all other seeds have answered that they belong to
     /// none. All nodes can then have the same configuration. Default false.
+    /// It also confirms that a node without seeds is meant to have its own cluster; see
+    /// [`NodeError::FormerCluster`](super::NodeError::FormerCluster).
     pub bootstrap: bool,
     /// Whether a new node replaces the member with its name instead of the member at its address, for networks in
     /// which addresses change. Two running nodes must never share a name. Default false.

@@ -161,4 +161,15 @@ pub enum NodeError {
     /// The cluster did not accept the node's new name or address.
     #[error("announcing this node's name and address: {0}")]
     Update(#[source] ProposeError),
+    /// The node bootstrapped a cluster, but another cluster has a member with its name and address. It serves no data. Not
+    /// retryable, except with [`bootstrap`](super::NodeConfig::bootstrap) and no seeds.
+    #[error(
+        "this node started a new cluster on an empty directory, but the cluster at {address} has a member with its name and \
+         address: restart it on an empty directory with --join {address}; to keep the new cluster, or to save what was \
+         written to it, restart it with --bootstrap and without --join"
+    )]
+    FormerCluster {
+        /// The address of a node in the other cluster.
+        address: SocketAddr,
+    },
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use kvs_core::{DbaError, Outcome, Ready, Store};
 use thiserror::Error;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::disk::DiskSupervisor;
@@ -191,6 +192,8 @@ pub(super) struct Health {
     pub(super) ring: Ring,
     pub(super) logs: Logs,
     pub(super) bucket_stores: BucketStores,
+    /// The address of the node's [former cluster](super::former_cluster), once it is found.
+    pub(super) former_cluster: watch::Receiver<Option<SocketAddr>>,
 }
 
 impl Health {
@@ -290,6 +293,9 @@ impl Health {
     }
 
     fn check_member(&self) -> Result<(), Unready> {
+        if let Some(address) = *self.former_cluster.borrow() {
+            return Err(Unready::Apart { address });
+        }
         let coordinator = self.ring.coordinator();
         let has_left = |layout: Arc<Layout>| layout.member(coordinator.id()).is_none();
         if coordinator.layout().is_some_and(has_left) { Err(Unready::Left) } else { Ok(()) }

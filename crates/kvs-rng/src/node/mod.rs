@@ -43,6 +43,7 @@ mod disk;
 mod dispatcher;
 mod error;
 mod event_loop;
+mod former_cluster;
 mod freeze;
 mod gc;
 mod gc_messages;
@@ -281,6 +282,27 @@ impl Node {
     #[boxed]
     pub async fn can_serve(&self) -> Result<(), Unready> {
         self.health.check_serving().await
+    }
+
+    /// Waits until the node has permanently stopped serving data because of [`NodeError::FormerCluster`], and returns that error.
+    /// For a correctly configured node, this never returns.
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// # use futures_util::FutureExt;
+    /// # use kvs_rng::node::{Node, NodeConfig};
+    /// # let config = NodeConfig::new("ada", "127.0.0.1:0".parse()?);
+    /// let node = Node::start(&kvs_core::Store::memory(), config).await?;
+    /// assert!(node.failed().now_or_never().is_none());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub async fn failed(&self) -> NodeError {
+        let mut found = self.health.former_cluster.clone();
+        let address = found.wait_for(Option::is_some).await.ok().and_then(|address| *address);
+        match address {
+            Some(address) => NodeError::FormerCluster { address },
+            None => std::future::pending().await,
+        }
     }
 
     /// Returns whether the node reaches a majority of the replicas of most buckets, as entities need. With a weak quorum, a

@@ -11,7 +11,8 @@
 //! 4. **Stale-directory check.** The node asks its peers whether its data directory is an old copy
 //!    (`stale_directory.rs`). Only then does it open its logs and accept data requests.
 //! 5. **Membership.** A node with a stored layout continues, whichever peers are up. A node without one joins through
-//!    its seeds (`join.rs`), or bootstraps a cluster (`bootstrap.rs`).
+//!    its seeds (`join.rs`), or bootstraps a cluster (`bootstrap.rs`). A node without seeds then watches for a cluster that
+//!    it belonged to (`former_cluster.rs`).
 //! 6. **Announcement.** If the node's name or address has changed, it proposes that change to the layout.
 //! 7. **Upgrade.** The node raises the ring's feature level if that needs no operator (`upgrade.rs`).
 //! 8. **Clock.** The node compares its clock with those of other members (`clock_monitor.rs`).
@@ -22,6 +23,7 @@ use std::sync::{Arc, OnceLock};
 
 use kvs_core::Store;
 use kvs_core::env::Background;
+use tokio::sync::watch;
 
 use super::address_change::{self, Announcement};
 use super::backup::{Registry, Snapshots};
@@ -30,6 +32,7 @@ use super::config::{NodeConfig, READ_LEASE};
 use super::disk::{self, DiskSupervisor};
 use super::dispatcher::Dispatcher;
 use super::error::NodeError;
+use super::former_cluster::{self, FormerClusterCheck};
 use super::gc::GarbageCollector;
 use super::health::Health;
 use super::identity::Identity;
@@ -87,6 +90,11 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let stored_layout = consensus::held_layout(store).await?;
     if let Some(layout) = &stored_layout {
         release_check::check(&config, layout).await?;
+        if layout.members().len() == 1 {
+            // With seeds, `bootstrap` is the usual configuration of a member, and confirms nothing.
+            let is_intended = config.bootstrap && config.join.is_empty();
+            former_cluster::check_stored(store, is_intended).await?;
+        }
     }
     let mut identity = Identity::next(store, &config.env, &config.cluster_name).await?;
     let id = identity.node;
@@ -115,6 +123,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let delay = SchedulingDelay::default();
     let measuring = Background::run(delay.clone().measure());
     let mut transport_config = transport_config(&config, &identity);
+    let mut visitor = transport_config.clone();
     transport_config.delay = delay.clone();
     transport_config.door = Some(incarnations.clone());
     let transport = Transport::start(
@@ -328,6 +337,20 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         identity.cluster = Some(layout.cluster());
         identity.save(store).await?;
     }
+    let (found, former_cluster) = watch::channel(None);
+    if stored_layout.is_none() && config.join.is_empty() && !config.bootstrap {
+        visitor.advertise = Some(address);
+        let check = FormerClusterCheck {
+            me: me.clone(),
+            visitor,
+            network: config.network.clone(),
+            membership: membership.clone(),
+            layouts: layouts.clone(),
+            store: store.clone(),
+            bucket_stores: bucket_stores.clone(),
+        };
+        background.push(Background::run(check.run(found)));
+    }
     let announcement = Announcement { consensus: consensus.clone(), layouts: layouts.clone(), me };
     background.extend(announcement.announce().await?);
     if stored_layout.is_some() || !layout.is_served() {
@@ -343,6 +366,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
 
     let ring = Ring::new(coordinator, config.resolver);
     let health = Health {
+        former_cluster,
         disk: disk.clone(),
         transport: transport.clone(),
         membership: membership.clone(),

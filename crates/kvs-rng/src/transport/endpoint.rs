@@ -11,7 +11,7 @@ use kvs_core::env::net::{BoxByteStream, Listener, Network};
 use kvs_core::env::{WaitingRoom, spawn};
 use parking_lot::RwLock;
 use tokio::sync::{Notify, Semaphore};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::client::Client;
 use super::config::Config;
@@ -215,6 +215,20 @@ pub(crate) async fn identify(
 ) -> Result<Peer, ConnectError> {
     let own = config.listen;
     Ok(Node::new(config, network, own).open(address, Channel::Control).await?.0)
+}
+
+/// Sends one request to `address`, without starting a transport. Returns `None` if that fails.
+pub(crate) async fn call_once(
+    config: Config,
+    network: Arc<dyn Network>,
+    address: SocketAddr,
+    (method, body): (u16, Vec<u8>),
+    limit: Duration,
+) -> Option<Vec<u8>> {
+    let own = config.advertise.unwrap_or(config.listen);
+    let node = Node::new(config, network, own);
+    let client = timeout(limit, node.dial(address, Channel::Control)).await.ok()?.ok()?;
+    client.call(method, body, limit, Instant::now() + limit).await.ok()
 }
 
 /// Accepts connections until the transport drains. New connections beyond the limit are closed immediately, so

@@ -53,7 +53,7 @@ pub use client::{CALLS_IN_FLIGHT_MAX, UNSENT_BYTES_MAX};
 pub(crate) use config::PROTOCOL_MIN;
 pub use config::{Config, ConfigError, PROTOCOL};
 pub use counters::PeerCounters;
-pub(crate) use endpoint::identify;
+pub(crate) use endpoint::{call_once, identify};
 pub use error::{CallError, ConnectError, Reason, StartError};
 pub use handshake::{Channel, Peer};
 pub use node::{Target, Transport};

@@ -176,9 +176,16 @@ pub(crate) async fn run_with(
         http = %http_addr,
         "serving",
     );
+    let failed = async {
+        match kvs.node() {
+            Some(node) => node.failed().await,
+            None => std::future::pending().await,
+        }
+    };
     let outcome = tokio::select! {
         biased;
         outcome = task(&kvs, Addresses { http: http_addr, resp: resp_addr, rpc: rpc_addr }) => outcome,
+        error = failed => Err(kvs::Error::Node(error).into()),
         signal = signals.next() => {
             tracing::info!(target: TARGET, signal, "stopping");
             Ok(())

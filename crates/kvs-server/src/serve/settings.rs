@@ -85,7 +85,8 @@ pub(super) struct Settings {
     #[arg(value_delimiter = ',', action = ArgAction::Append)]
     pub(super) join: Vec<String>,
     /// Let the first node in --join start a new cluster, once all of them have answered and none belongs to a cluster.
-    /// All nodes can then use the same command line [default: false]
+    /// All nodes can then use the same command line. Without --join, keep a new cluster even if another one lists this node
+    /// [default: false]
     #[arg(long, env = "KVS_BOOTSTRAP", hide_env_values = true)]
     #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
     #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]

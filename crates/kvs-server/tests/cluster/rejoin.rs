@@ -46,6 +46,7 @@ fn wiped_nodes_rejoin_without_data_loss() {
 }
 
 /// A wiped node without `--join` bootstraps a new cluster. Its former cluster must not accept it as a member.
+/// The node exits, unless the operator confirms the new cluster.
 #[test]
 fn a_wiped_node_without_join_is_not_readmitted() {
     let mut cluster = Cluster::start(3, &[]);
@@ -53,6 +54,12 @@ fn a_wiped_node_without_join_is_not_readmitted() {
     load.wait_for_progress(50);
     cluster[0].kill();
     cluster[0].wipe();
+    for _ in 0..2 {
+        cluster[0].spawn();
+        assert!(!cluster[0].wait_for_exit().success());
+    }
+    cluster[0].wait_for_log("has a member with its name and address");
+    cluster[0].flags.push("--bootstrap".to_owned());
     cluster[0].start();
     cluster[0]
         .wait_for_ring("the wiped node did not bootstrap a ring", |ring| members(ring).len() == 1);
