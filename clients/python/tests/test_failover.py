@@ -8,10 +8,12 @@ import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from itertools import islice
 
+import httpx
 import pytest
 
 from kvs_client import AsyncKvs, Board, ConflictError, Kvs, KvsError, UnavailableError
 from kvs_client._retry import Nodes, Retry
+from kvs_client._wire import response_error
 
 from .nodes import PASSWORD, Node, wait_until
 from .proxy import Proxy
@@ -81,6 +83,15 @@ def test_outcomes(board: Board, proxy: Proxy) -> None:
                     kvs.board(board.name).add("ann", 1)
             assert pickle.loads(pickle.dumps(caught.value)).outcome == outcome
     assert board.add("ann", 1, idempotency_key=caught.value.idempotency_key)["score"] == [1]
+
+
+def test_a_standby_leaves_an_earlier_outcome_unknown() -> None:
+    retry = Retry(Nodes(["primary", "standby"], retry_for=30), "key")
+    retry.failed(httpx.ReadError("the connection broke"))
+    refusal = httpx.Response(409, json={"error": "read-only", "code": "standby", "changed": "no"})
+    with pytest.raises(ConflictError) as caught:
+        retry.failed(response_error(refusal))
+    assert caught.value.outcome == "unknown"
 
 
 def test_a_silent_node_is_skipped(urls: list[str], board: Board) -> None:

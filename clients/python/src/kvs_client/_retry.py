@@ -76,6 +76,8 @@ class Retry:
 
 def _covers_all_attempts(error: KvsError) -> bool:
     """Whether the node would have repeated the response of an applied attempt instead of this error."""
+    if error.code == "standby":
+        return False
     if isinstance(error, InvalidError):
         return error.step is not None
     return isinstance(error, ConflictError | NotFoundError) and not isinstance(error, NoRouteError)
