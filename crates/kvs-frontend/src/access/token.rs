@@ -9,10 +9,11 @@ use jsonwebtoken::errors::{Error as JwtError, ErrorKind};
 use jsonwebtoken::signature::{self, Signer, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
 use kvs::Database;
-use parking_lot::RwLock;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
+use tokio::sync::watch;
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::{Failure, Result};
 use crate::parse::secret;
@@ -25,7 +26,7 @@ const KEYS_MAX: usize = 2;
 /// The keys of read tokens. The first one signs, and all of them verify. By default there are none. Clones
 /// share the keys.
 #[derive(Clone, Default)]
-pub struct TokenKeys(Arc<RwLock<Arc<[String]>>>);
+pub struct TokenKeys(watch::Sender<Arc<[String]>>);
 
 #[derive(Serialize, Deserialize)]
 struct Claims {
@@ -112,18 +113,26 @@ impl TokenKeys {
         if CryptoProvider::try_get_default().is_none() {
             let _ = PROVIDER.install_default();
         }
-        Ok(Self(Arc::new(RwLock::new(keys))))
+        Ok(Self(watch::Sender::new(keys)))
     }
 
     /// Takes over the keys of `other`. Returns whether they differ from the previous ones.
     pub fn replace(&self, other: &Self) -> bool {
         let keys = other.current();
-        let mut current = self.0.write();
-        std::mem::replace(&mut *current, keys.clone()) != keys
+        self.0.send_replace(keys.clone()) != keys
+    }
+
+    /// Waits until the key that signed the token of `grant` has been removed.
+    pub async fn revoked(self, grant: Grant) {
+        let mut changes = self.0.subscribe();
+        while self.current().iter().any(|key| key_id(key) == grant.key_id) {
+            // This can't fail, because `self` is a sender.
+            let _ = changes.changed().await;
+        }
     }
 
     fn current(&self) -> Arc<[String]> {
-        self.0.read().clone()
+        self.0.borrow().clone()
     }
 
     /// Returns whether there is no key.
@@ -158,7 +167,7 @@ impl TokenKeys {
 
     /// Checks a token at the Unix time `now_ms`, and returns what it allows.
     pub fn verify(&self, token: &str, now_ms: u64) -> Result<Grant, TokenError> {
-        let Claims { prefixes, db, exp, member_view } = self.claims(token)?;
+        let (Claims { prefixes, db, exp, member_view }, key_id) = self.claims(token)?;
         // The cast saturates.
         let expires_ms = (exp.as_f64().unwrap_or_default() * 1_000.0) as u64;
         match expires_ms.saturating_sub(now_ms) {
@@ -168,11 +177,13 @@ impl TokenKeys {
                 prefixes: prefixes.into(),
                 member_view: member_view.map(Arc::new),
                 ttl: Duration::from_millis(ms),
+                key_id,
             }),
         }
     }
 
-    fn claims(&self, token: &str) -> Result<Claims, TokenError> {
+    /// Returns the claims of a token, and the id of the key that signed it.
+    fn claims(&self, token: &str) -> Result<(Claims, u128), TokenError> {
         if self.is_empty() {
             return Err(TokenError::NoKeys);
         }
@@ -185,7 +196,7 @@ impl TokenKeys {
             let decoded = DecodingKey::from_secret(key.as_bytes())
                 .and_then(|key| jsonwebtoken::decode(token, &key, &validation));
             return match decoded.map_err(JwtError::into_kind) {
-                Ok(token) => Ok(token.claims),
+                Ok(token) => Ok((token.claims, key_id(key))),
                 Err(ErrorKind::InvalidSignature) => continue,
                 Err(ErrorKind::InvalidAlgorithm | ErrorKind::Base64(_)) => {
                     Err(TokenError::Malformed)
@@ -198,6 +209,11 @@ impl TokenKeys {
     }
 }
 
+/// Identifies a key, so that a [`Grant`] needs no copy of it.
+fn key_id(key: &str) -> u128 {
+    xxh3_128(key.as_bytes())
+}
+
 /// What a valid token allows.
 #[derive(Clone, Debug)]
 pub struct Grant {
@@ -206,6 +222,7 @@ pub struct Grant {
     member_view: Option<Arc<MemberView>>,
     /// The time from the check until the token expires.
     pub ttl: Duration,
+    key_id: u128,
 }
 
 impl Grant {
@@ -351,6 +368,19 @@ mod tests {
             (signed(r#"{"prefixes":["a"],"exp":99,"nbf":99999999999}"#), TokenError::NotYetValid),
         ] {
             assert_eq!(keys.verify(&token, 10_500).unwrap_err(), expected, "{token}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_grant_lasts_while_its_key_is_listed() {
+        use futures_util::FutureExt;
+
+        let keys = TokenKeys::parse(OLD).unwrap();
+        let grant = keys.verify(&keys.issue(Database::ZERO, Vec::new(), 10).unwrap(), 0).unwrap();
+        let mut revoked = Box::pin(keys.clone().revoked(grant));
+        for (text, is_revoked) in [(format!("{NEW}\n{OLD}"), false), (NEW.to_owned(), true)] {
+            keys.replace(&TokenKeys::parse(&text).unwrap());
+            assert_eq!(revoked.as_mut().now_or_never().is_some(), is_revoked);
         }
     }
 }

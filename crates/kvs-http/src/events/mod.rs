@@ -27,6 +27,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use futures_util::StreamExt;
+use futures_util::future::Either;
 use kvs::live::Hub;
 use kvs::{Database, Kvs};
 use metrics::{counter, gauge};
@@ -107,17 +108,18 @@ impl Streams {
         let watchdog = self
             .watchdog
             .get_or_init(|| Watchdog::start(app.node.clone(), kvs.database(Database::ZERO)));
-        let revoked = app.users.clone().revoked(scope.user.clone(), scope.credentials.clone());
-        let revoked = scope.grant.is_none().then_some(revoked);
+        let revoked = match scope.grant.clone() {
+            Some(grant) => Either::Left(app.token_keys.clone().revoked(grant)),
+            None => Either::Right(
+                app.users.clone().revoked(scope.user.clone(), scope.credentials.clone()),
+            ),
+        };
         let ttl = scope.grant.as_ref().map_or(Duration::MAX, |grant| grant.ttl);
         let expiry = Box::pin(tokio::time::sleep(ttl));
         let boards = self.boards.clone();
         let messages = subscribe(Subscriber { hub: hub.clone(), boards, kvs, scope }).await?;
         // The reader reconnects, and is then checked against its new rights.
-        let messages = match revoked {
-            Some(revoked) => messages.take_until(revoked).boxed(),
-            None => messages,
-        };
+        let messages = messages.take_until(revoked).boxed();
         let mut response = sse::response(messages, expiry, watchdog.is_cut_off.clone(), permit);
         response.extensions_mut().insert(Streaming(Arc::new(move || hub.is_low_on_memory())));
         Ok(response)

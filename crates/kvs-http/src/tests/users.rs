@@ -254,9 +254,12 @@ async fn the_password_files_work_under_every_name_but_that_of_a_user() {
 }
 
 async fn open_stream(at: &Listening, credentials: &str) -> TcpStream {
+    open_stream_with(at, &login(credentials)).await
+}
+
+async fn open_stream_with(at: &Listening, headers: &str) -> TcpStream {
     let mut stream = TcpStream::connect(at.address()).await.unwrap();
-    let request =
-        format!("GET /v1/events?feed=app:feed HTTP/1.1\r\nHost: kvs\r\n{}\r\n", login(credentials));
+    let request = format!("GET /v1/events?feed=app:feed HTTP/1.1\r\nHost: kvs\r\n{headers}\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut status = [0; 12];
     stream.read_exact(&mut status).await.unwrap();
@@ -276,6 +279,17 @@ async fn disabling_a_user_ends_its_event_streams() {
     users.set_for_test("app", "off");
     assert_ends(stream).await;
     assert_eq!(send(&at, "app", "get", "/v1/events?feed=app:feed", "").await.0, 401);
+}
+
+#[tokio::test]
+async fn removing_a_token_key_ends_its_event_streams() {
+    let state = app(&Kvs::memory());
+    let keys = state.token_keys.clone();
+    let at = open_port(state, CONNECTIONS_MAX);
+    let bearer = format!("Authorization: Bearer {}\r\n", token(&["app:"], LATER_S));
+    let stream = open_stream_with(&at, &bearer).await;
+    keys.replace(&TokenKeys::default());
+    assert_ends(stream).await;
 }
 
 #[tokio::test]
