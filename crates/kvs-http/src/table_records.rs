@@ -1,6 +1,6 @@
 //! Reads and writes the records of a table, with keys and values converted to the types of its columns.
 
-use kvs::{Columns, DbaError, JsonRecord, Table, TableError};
+use kvs::{Columns, DbaError, JsonRecord, Outcome, Table, TableError};
 use kvs_frontend::parse::json::value;
 use kvs_transfer::columns::{list_warning, query};
 use serde::Serialize;
@@ -55,16 +55,43 @@ async fn put(
     table: &Table<Value, JsonRecord>,
     key: &Value,
     record: &JsonRecord,
-) -> Result<bool, TableError> {
-    let reused = match table.put(key, record).await {
-        Err(error @ TableError::Dba(DbaError::CommandReused { .. })) => error,
-        result => return result,
-    };
-    let meaning = |record: &JsonRecord| canonical_json::parse(record.text.as_bytes());
-    match table.get(key).await? {
-        Some(stored) if meaning(&stored) == meaning(record) => table.put(key, &stored).await,
-        _ => Err(reused),
+) -> ApiResult<bool> {
+    match table.put(key, record).await {
+        Err(reused @ TableError::Dba(DbaError::CommandReused { .. })) => {
+            replay(table, key, record).await?.ok_or_else(|| reused.into())
+        }
+        result => Ok(result?),
     }
+}
+
+/// Returns the result of the idempotency key's first request, if that wrote the stored record and `record` means the same.
+///
+/// # Errors
+/// Every error has an unknown outcome, because the first request may have been this write.
+async fn replay(
+    table: &Table<Value, JsonRecord>,
+    key: &Value,
+    record: &JsonRecord,
+) -> ApiResult<Option<bool>> {
+    let unknown = |error: TableError| {
+        let problem = format!(
+            "an earlier attempt may have written this record, and checking that failed: {error}"
+        );
+        ApiError::from_outcome(&problem, Outcome::Unknown, error.is_retryable())
+    };
+    let stored = table.get(key).await.map_err(unknown)?;
+    let Some(stored) = stored.filter(|it| is_same_json(&it.text, &record.text)) else {
+        return Ok(None);
+    };
+    match table.put(key, &stored).await {
+        Err(TableError::Dba(DbaError::CommandReused { .. })) => Ok(None),
+        result => result.map(Some).map_err(unknown),
+    }
+}
+
+fn is_same_json(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(|text| canonical_json::parse(text.as_bytes()));
+    one.is_some() && one == other
 }
 
 /// Deletes a record, and returns whether it existed.
@@ -74,4 +101,25 @@ pub(super) async fn remove(table: &Table<Value, JsonRecord>, key: &str) -> ApiRe
 
 pub(super) fn damaged(problem: serde_json::Error) -> ApiError {
     kvs::DbaError::Decode { what: "record of a table", detail: problem.to_string() }.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_without_a_canonical_form_differ() {
+        assert!(is_same_json(r#"{"a":1.0}"#, r#"{ "a": 1 }"#));
+        assert!(!is_same_json(r#"{"a":1e999}"#, r#"{"a":2e999}"#));
+    }
+
+    #[tokio::test]
+    async fn a_failed_replay_has_an_unknown_outcome() {
+        let kvs = kvs::Kvs::memory();
+        kvs.increment("counter", 1).await.unwrap();
+        let table = kvs.entities().existing_table::<Value, JsonRecord>("counter");
+        let record = JsonRecord { version: 1, text: "{}".to_owned() };
+        let error = replay(&table, &Value::from(1), &record).await.unwrap_err();
+        assert!(error.may_have_changed(), "{error:?}");
+    }
 }
