@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use kvs_core::CallOptions;
 use kvs_core::entity::EntityName;
 use kvs_core::file::Files;
+use kvs_core::{CallOptions, DbaError};
 use kvs_macros::boxed;
 
 use crate::error::Result;
@@ -25,7 +25,7 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// Some of the files may be deleted after an error.
+    /// Some of the files may be deleted after an error. A user who may not run `DEL` deletes nothing.
     #[boxed]
     pub async fn remove_with_contents(
         &self,
@@ -33,6 +33,7 @@ impl Kvs {
         options: &CallOptions,
     ) -> Result<()> {
         if kind == Files::TYPE {
+            self.check_may_remove_directory(&name, options).await?;
             #[cfg(feature = "search")]
             if let Some(index) = crate::search::index_in(&name) {
                 // This also detaches the index from the table or hashes that it covers.
@@ -48,5 +49,22 @@ impl Kvs {
         }
         self.entities().remove(name, options).await?;
         Ok(())
+    }
+
+    /// Fails if the user may not delete the key of a directory, which is the last step of removing it.
+    ///
+    /// The attempt deletes only an empty directory: a server checks permissions first, and then refuses a directory with files.
+    pub(crate) async fn check_may_remove_directory(
+        &self,
+        name: &[u8],
+        options: &CallOptions,
+    ) -> Result<()> {
+        // With the caller's id, the real deletion would get this attempt's stored refusal.
+        let mut options = options.clone();
+        (options.command, options.idempotency_key) = (None, None);
+        match self.entities().remove(name, &options).await {
+            Ok(_) | Err(DbaError::WrongType { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 }

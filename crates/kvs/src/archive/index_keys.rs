@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use kvs_core::format::stored_key;
-use kvs_core::{CallOptions, Database, DbaError, RowKind, StoredRow};
+use kvs_core::{CallOptions, Database, RowKind, StoredRow};
 use kvs_macros::boxed;
 use kvs_search::Indexes;
 
@@ -82,22 +82,14 @@ impl Kvs {
         let lookup = Lookup { wanted, found: Vec::new(), live };
         let (_, Lookup { found, .. }) = ArchiveReader::open(path, lookup).await?;
         for stored in &found {
-            self.check_may_delete_index(stored).await?;
+            let (database, name) = Database::split(stored);
+            self.database(database)
+                .check_may_remove_directory(name, &CallOptions::default())
+                .await?;
         }
         for stored in found {
             self.drop_index_directory(&stored).await?;
         }
         Ok(())
-    }
-
-    /// Fails if the user may not delete the key of an index, which is the last step of dropping it.
-    ///
-    /// The attempt changes nothing: a server checks permissions first, and then refuses to delete a directory with files.
-    async fn check_may_delete_index(&self, stored: &[u8]) -> Result<()> {
-        let (database, name) = Database::split(stored);
-        match self.database(database).entities().remove(name, &CallOptions::default()).await {
-            Ok(_) | Err(DbaError::WrongType { .. }) => Ok(()),
-            Err(error) => Err(error.into()),
-        }
     }
 }

@@ -324,3 +324,13 @@ async fn names_that_stand_for_other_sources_are_refused() {
     }
     assert!(kvs.indexes().await.unwrap().is_empty());
 }
+
+#[tokio::test]
+async fn a_directory_is_removed_with_an_idempotency_key() {
+    let (kvs, mut options) = (Kvs::memory(), CallOptions::default());
+    options.idempotency_key = Some(kvs_core::IdempotencyKey::new("once").unwrap());
+    kvs.files("photos").put_bytes("cat", b"bytes").await.unwrap();
+    let photos = kvs::EntityName { name: "photos".into(), kind: kvs::Files::TYPE.into() };
+    kvs.remove_with_contents(photos, &options).await.unwrap();
+    assert_eq!(kvs.type_of("photos").await.unwrap(), None);
+}

@@ -178,6 +178,17 @@ async fn command_rules_allow_implicit_steps() {
 }
 
 #[tokio::test]
+async fn a_denied_del_keeps_the_files_of_a_directory() {
+    let fixture = Fixture::start().await;
+    let files = fixture.server.kvs.files("photos");
+    files.put_bytes("cat", b"bytes").await.unwrap();
+    let kvs = fixture.connect("app", "~* +@all -del").await;
+    let photos = kvs::EntityName { name: "photos".into(), kind: kvs::Files::TYPE.into() };
+    assert_refused(kvs.remove_with_contents(photos, &CallOptions::default()).await);
+    assert_eq!(files.size("cat").await.unwrap(), 5);
+}
+
+#[tokio::test]
 async fn a_denied_del_does_not_hide_why_an_import_failed() {
     use kvs_transfer::export::{ImportOptions, Progress, Source, import};
 
