@@ -1,7 +1,7 @@
 //! Read tokens: JSON Web Tokens, signed with HS256, that allow reads of some names until they expire.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
@@ -17,6 +17,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::{Failure, Result};
 use crate::parse::secret;
+
+const TARGET: &str = "kvs::frontend::token";
 
 /// The shortest key that RFC 7518 allows for HS256.
 const KEY_BYTES_MIN: usize = 32;
@@ -53,6 +55,18 @@ pub struct MemberView {
     /// How many of the best entries it may read.
     #[serde(default)]
     pub top: u32,
+}
+
+impl MemberView {
+    /// Returns a warning if the token's `prefixes` grant full access to boards that this view is meant to limit.
+    pub fn warning(&self, prefixes: &[String]) -> Option<String> {
+        let board = self.boards.iter().find(|board| {
+            prefixes.iter().any(|prefix| covers(prefix.as_bytes(), board.as_bytes()))
+        })?;
+        Some(format!(
+            "a token's prefixes cover {board:?}, so it can read all entries of those boards despite its member view"
+        ))
+    }
 }
 
 /// The maximum number of neighbours on each side in a [`MemberView`].
@@ -168,6 +182,11 @@ impl TokenKeys {
     /// Checks a token at the Unix time `now_ms`, and returns what it allows.
     pub fn verify(&self, token: &str, now_ms: u64) -> Result<Grant, TokenError> {
         let (Claims { prefixes, db, exp, member_view }, key_id) = self.claims(token)?;
+        // Any JWT library can issue tokens, so only a node sees them all.
+        static WARNED: Once = Once::new();
+        if let Some(warning) = member_view.as_ref().and_then(|view| view.warning(&prefixes)) {
+            WARNED.call_once(|| tracing::warn!(target: TARGET, "{warning}"));
+        }
         // The cast saturates.
         let expires_ms = (exp.as_f64().unwrap_or_default() * 1_000.0) as u64;
         match expires_ms.saturating_sub(now_ms) {
