@@ -57,7 +57,9 @@ fn users_hold_on_every_node_and_are_backed_up() {
     let repeated = as_ops("user rotate ops --new-password-file", &[&ops_file]);
     assert!(String::from_utf8_lossy(&repeated.stderr).contains("already has this password"));
     let mut shop = connect(nodes[2], &old).unwrap();
-    stdout_of(as_ops("user rotate shop --finish", &[]));
+    let finished = as_ops("user rotate shop --finish", &[]);
+    assert!(String::from_utf8_lossy(&finished.stderr).contains("stay open"), "{finished:?}");
+    stdout_of(finished);
     until_some("the old password still works", || connect(nodes[2], &old).err());
     assert_eq!(send(&mut shop, "ACL WHOAMI").unwrap(), "shop");
     for request in ["SET other 1", "FLUSHALL", "ACL LIST", "ACL SETUSER shop allkeys"] {

@@ -22,6 +22,8 @@ const STILL_OPEN: &str = "warning: clients that don't log in still have full acc
                           `kvs user disable default`";
 const FILES_STILL_WORK: &str =
     "the password files keep working until they are removed from the nodes' settings";
+const STILL_CONNECTED: &str = "Redis connections that logged in with an old password stay open. To close them, run \
+                               `CLIENT KILL USER <name>` on every node";
 
 /// Runs a subcommand of `kvs user`.
 pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut Output) -> Result {
@@ -50,13 +52,18 @@ pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut O
             Ok(())
         }
         UserCommand::Set { name, rights, password } => {
-            find(&name)?;
+            let user = find(&name)?;
             let (mut rules, password) = (rules_of(rights), Password::given(&password)?);
             rules.extend(password.is_some().then(|| "resetpass".to_owned()));
             if rules.is_empty() {
                 return Err(Failure::Usage("give something to change, such as --read".to_owned()));
             }
-            set(&server, &name, rules, password, out).await
+            let replaces_password = password.is_some() && user.passwords > 0;
+            set(&server, &name, rules, password, out).await?;
+            if user.enabled && replaces_password {
+                note(STILL_CONNECTED, out.is_json());
+            }
+            Ok(())
         }
         UserCommand::Rotate { name, finish: false, password } => {
             let password = Password::new(&password)?;
@@ -67,8 +74,13 @@ pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut O
             set(&server, &name, Vec::new(), Some(password), out).await
         }
         UserCommand::Rotate { name, finish: true, .. } => {
-            let old = find(&name)?.hashes.iter().rev().skip(1);
-            set(&server, &name, old.map(|hash| format!("!{hash}")).collect(), None, out).await
+            let user = find(&name)?;
+            let old = user.hashes.iter().rev().skip(1);
+            set(&server, &name, old.map(|hash| format!("!{hash}")).collect(), None, out).await?;
+            if user.enabled && user.passwords > 1 {
+                note(STILL_CONNECTED, out.is_json());
+            }
+            Ok(())
         }
         UserCommand::Enable { name } => {
             set(&server, &find(&name)?.name, words("on"), None, out).await
