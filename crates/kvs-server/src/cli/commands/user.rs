@@ -46,6 +46,7 @@ pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut O
             }
             rules.extend(rules_of(rights));
             set(&server, &name, rules, Some(Password::new(&password)?), out).await?;
+            warn_of_shared_home(&server, &name, out.is_json()).await;
             if find(DEFAULT).is_ok_and(|default| default.enabled && default.nopass) {
                 note(STILL_OPEN, out.is_json());
             }
@@ -60,6 +61,7 @@ pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut O
             }
             let replaces_password = password.is_some() && user.passwords > 0;
             set(&server, &name, rules, password, out).await?;
+            warn_of_shared_home(&server, &name, out.is_json()).await;
             if user.enabled && replaces_password {
                 note(STILL_CONNECTED, out.is_json());
             }
@@ -118,6 +120,28 @@ async fn set(
         Some(password) => out.line(&password, &json!({ "user": name, "password": password })),
         None => out.quiet(&json!({ "user": name })),
     }
+}
+
+/// Warns if the user `name` shares a home database by default, as its owner or as the other user.
+async fn warn_of_shared_home(server: &Connection, name: &str, is_json: bool) {
+    // The change has succeeded, and may have removed the caller's right to list users.
+    let Ok(lines) = server.users().await else { return };
+    let users: Vec<_> = lines.iter().map(|line| Listed::parse(line)).collect();
+    if let Some((owner, other)) = shared_home(&users, name) {
+        let warning = format!(
+            "warning: the key patterns of {other:?} also apply in the home database of {owner:?}. Limit {other:?} with --databases"
+        );
+        note(&warning, is_json);
+    }
+}
+
+/// Returns the owner of a home database, and a user who has all databases by default. One of them is `name`.
+fn shared_home<'a>(users: &'a [Listed], name: &str) -> Option<(&'a str, &'a str)> {
+    let user = users.iter().find(|user| user.name == name)?;
+    let mut pairs = users.iter().flat_map(|other| [(user, other), (other, user)]);
+    let (owner, other) =
+        pairs.find(|(owner, other)| owner.has_rule(&["home="]) && other.is_unconfined())?;
+    Some((owner.name.as_str(), other.name.as_str()))
 }
 
 fn words(text: &str) -> Vec<String> {
@@ -229,6 +253,18 @@ impl Listed {
         Self { passwords: user.hashes.len(), rules: rules.join(" "), ..user }
     }
 
+    fn has_rule(&self, prefixes: &[&str]) -> bool {
+        self.rules.split(' ').any(|rule| prefixes.iter().any(|prefix| rule.starts_with(*prefix)))
+    }
+
+    /// Returns whether the user has key patterns, but no rule about databases.
+    fn is_unconfined(&self) -> bool {
+        self.enabled
+            && self.name != DEFAULT
+            && self.has_rule(&["~", "%"])
+            && !self.has_rule(&["home=", "db=", "alldbs", "resetdbs"])
+    }
+
     fn row(&self) -> [String; 4] {
         let passwords = match self.nopass {
             true => "any".to_owned(),
@@ -246,4 +282,25 @@ fn print<'a>(users: impl IntoIterator<Item = &'a Listed>, out: &mut Output) -> R
     }
     let header = ["user", "state", "passwords", "rules"];
     out.columns(Some(header), [Left, Left, Right, Left], users.into_iter().map(Listed::row))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_home_is_shared_with_users_that_have_no_database_rule() {
+        let users = [
+            "user default on nopass ~* &* +@all",
+            "user ops on ~* &* alldbs +@all",
+            "user web on ~* db=0 +@read",
+            "user jobs on ~* &* home=2 resetdbs +@all -@admin",
+            "user shop on ~shop:* +@read",
+        ]
+        .map(Listed::parse);
+        for name in ["jobs", "shop"] {
+            assert_eq!(shared_home(&users, name), Some(("jobs", "shop")));
+        }
+        assert_eq!(shared_home(&users, "web"), None);
+    }
 }
