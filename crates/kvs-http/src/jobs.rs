@@ -159,7 +159,8 @@ impl Jobs {
     /// Cancels the running job, whose task would otherwise outlive the port.
     pub(super) fn cancel(&self) {
         let last = self.list.lock().last;
-        self.finish(last, State::Stopped, None);
+        // An error means that no job is running.
+        let _ = self.stop(last);
     }
 
     /// Records the final state of a job that is still running, and drops its task.
@@ -266,5 +267,16 @@ mod tests {
             }
             assert!(jobs.stop(id).is_err(), "{kind:?} has finished");
         }
+    }
+
+    #[tokio::test]
+    async fn a_shutdown_reports_a_partial_load() {
+        let jobs = Jobs::new();
+        let id = jobs
+            .start(JobKind::Load, None, |_| Box::pin(pending::<Result<(), String>>()))
+            .unwrap()
+            .id;
+        jobs.cancel();
+        assert!(jobs.get(id).unwrap().error.unwrap().contains("partly loaded"));
     }
 }
