@@ -29,6 +29,14 @@ pub(super) fn path(dir: &Path, name: &str) -> Result<PathBuf, ApiError> {
     )))
 }
 
+/// Returns a warning if the archive at `path` is inside a data directory. It blocks.
+pub(super) fn location_warning(path: &Path) -> Option<&'static str> {
+    let path = path.canonicalize().ok()?;
+    path.ancestors().skip(1).any(|dir| kvs::Options::exists(dir).unwrap_or(false)).then_some(
+        "the archive is inside the data directory, and would be lost with it; download it, or set --archive-dir",
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -66,7 +66,8 @@ pub(super) struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     users: Option<RestoredUsers>,
-    /// Present if a load may have brought revoked passwords back or couldn't restore the idempotency keys.
+    /// Present if a load may have brought revoked passwords back or couldn't restore the idempotency keys, or if a save has stored its
+    /// archive inside the data directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
 }
@@ -217,6 +218,12 @@ impl ProgressReporter {
     pub(super) fn progress(&self, Progress { rows, total }: Progress) {
         if let Some(job) = self.jobs.list.lock().jobs.iter_mut().find(|job| job.id == self.id) {
             (job.rows, job.total) = (rows, total);
+        }
+    }
+
+    pub(super) fn warning(&self, warning: Option<&'static str>) {
+        if let Some(job) = self.jobs.list.lock().jobs.iter_mut().find(|job| job.id == self.id) {
+            job.warning = warning.map(str::to_owned);
         }
     }
 

@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 
 use super::archives;
 use crate::app::App;
-use crate::archive_dir::path;
+use crate::archive_dir::{location_warning, path};
 use crate::jobs::{Job, JobKind, load};
 use crate::request::{JsonBody, Path as InPath, Store};
 use crate::response::{Accepted, ApiError, ApiResult, Json};
@@ -119,10 +119,14 @@ async fn start(
                     let made = blocking(move || private::create_dir_all(&dir)).await;
                     made.map_err(|error| format!("cannot create the archive directory: {error}"))?;
                     let progress = |progress| report.progress(progress);
-                    match online {
-                        true => kvs.save_online(path, progress).await.map(drop),
-                        false => kvs.save(path, progress).await.map(drop),
+                    let saved = match online {
+                        true => kvs.save_online(path.clone(), progress).await.map(drop),
+                        false => kvs.save(path.clone(), progress).await.map(drop),
+                    };
+                    if saved.is_ok() {
+                        report.warning(blocking(move || location_warning(&path)).await);
                     }
+                    saved
                 }
                 (JobKind::Load, Some(path)) => {
                     let kvs = kvs.database(db.unwrap_or_default());

@@ -108,6 +108,16 @@ async fn a_save_replaces_an_archive_only_when_asked() {
 }
 
 #[tokio::test]
+async fn a_save_into_the_data_directory_gets_a_warning() {
+    let (directory, kvs) = cluster().await;
+    for (dir, warns) in [("archives", false), ("data/archives", true)] {
+        let at = serve(AppState { archives: directory.path().join(dir).into(), ..app(&kvs) }, None);
+        let job = run_job(&at, r#"{"job":"save","archive":"a.zip"}"#).await;
+        assert_eq!(job["warning"].is_string(), warns, "{job}");
+    }
+}
+
+#[tokio::test]
 async fn a_load_job_takes_a_name_or_a_prefix() {
     let (_directory, at) = node().await;
     assert_eq!(run_job(&at, r#"{"job":"save","archive":"a.zip"}"#).await["state"], "done");
