@@ -11,6 +11,8 @@ use kvs_transfer::location::local::detached;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 use tokio::time::{sleep, timeout};
 
+const TARGET: &str = "kvs::serve::backups::command";
+
 /// How often the command is checked for having exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How much of the end of the command's stderr an error quotes.
@@ -54,7 +56,19 @@ pub(super) async fn send(archive: &Path, command: &str, name: &str) -> io::Resul
     if detached(move || unread.read(&mut [0])).await? > 0 {
         return Err(io::Error::other("the command exited without reading the whole archive"));
     }
+    if may_hide_failures(command) {
+        tracing::warn!(
+            target: TARGET,
+            "the backup may be incomplete, because `sh` ignores failures before the last command of a pipeline; \
+             wrap the pipeline in `bash -o pipefail -c '...'`"
+        );
+    }
     sent.await.map(drop)
+}
+
+/// Returns whether `command` seems to have a pipeline, but no `pipefail`.
+fn may_hide_failures(command: &str) -> bool {
+    command.split("||").any(|part| part.contains('|')) && !command.contains("pipefail")
 }
 
 /// Reads a stream to its end, and returns its last bytes as one line.
@@ -115,5 +129,12 @@ mod tests {
     fn only_the_end_of_stderr_is_kept() {
         let text = tail(format!("{}\nno space\n", "x".repeat(10_000)).as_bytes()).unwrap();
         assert!(text.ends_with("x no space") && text.len() < STDERR_BYTES_MAX, "{text}");
+    }
+
+    #[test]
+    fn only_pipelines_without_pipefail_hide_failures() {
+        assert!(may_hide_failures("encrypt | upload"));
+        assert!(!may_hide_failures("upload || exit 1"));
+        assert!(!may_hide_failures("bash -o pipefail -c 'encrypt | upload'"));
     }
 }
