@@ -161,6 +161,7 @@ fn inferred_types_and_untyped_tables_keep_both_spellings_of_a_key() {
     store.kvs("table put inferred one.csv").done();
     store.kvs("table create untyped --key id").done();
     node.redis("TABLE.PUT untyped 7 {}");
+    store.kvs("table create untyped --key id --type id=integer").noted("not converted");
     store.kvs("table create untyped --key id --type id=integer").done();
     for table in ["inferred", "untyped"] {
         node.redis(&format!(r#"TABLE.PUT {table} '"7"' {{}}"#));
@@ -173,7 +174,7 @@ fn imports_match_integer_keys_that_are_stored_as_strings() {
     let (store, node) = Node::with_client();
     store.kvs("table create t --key id --type n=integer").done();
     node.redis(r#"TABLE.PUT t 7 {} '"7"' {} '"8"' {}"#);
-    store.kvs("table create t --key id --type id=integer").done();
+    store.kvs("table create t --key id --type id=integer").noted("not converted");
     store.write("more.csv", "id,n\n8,1\n");
     store.kvs("table put t more.csv").done();
     assert_eq!(keys(&store, "t"), json!([7, "7", "8"]));
