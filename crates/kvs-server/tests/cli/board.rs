@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::serve::Node;
 use crate::store::Store;
 
 /// Returns a store with the board "race", in which bob and cid are tied.
@@ -349,4 +350,12 @@ g/2  all
 > board memberships g/ ann
 "#,
     );
+}
+
+#[test]
+fn an_erasure_warns_that_it_skips_zsets() {
+    let (store, node) = Node::with_client();
+    node.redis("ZADD g/scores 1 ann");
+    store.kvs("board erase-all g/ ann").noted("g/scores");
+    store.kvs("board erase-all other/ ann").done();
 }
