@@ -6,6 +6,7 @@
 mod blocking;
 mod contents;
 mod snapshot;
+pub(crate) mod wallet;
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

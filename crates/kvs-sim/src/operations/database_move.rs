@@ -54,6 +54,16 @@ impl Steps for Move {
         }
     }
 
+    async fn missing_key(&self, context: &Context) -> Option<String> {
+        let key = keys().nth(context.draw.index(KEYS))?;
+        let register = |database| context.kvs.database(database).register::<kvs::Raw>(key.clone());
+        let mut found = register(Database::ZERO).get().await;
+        if found.as_ref().is_err_and(|error| error.to_string().contains("has moved")) {
+            found = register(Database::new(TARGET)?).get().await;
+        }
+        matches!(found, Ok(None)).then_some(key)
+    }
+
     async fn check(&self, context: &Context) -> Probed {
         let exists = format!("EXISTS {}", Vec::from_iter(keys()).join(" "));
         expect("moved keys", ask(context, 0, [exists]).await?, vec![Reply::Integer(KEYS as i64)])?;

@@ -20,8 +20,9 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use clap::ValueEnum;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use kvs::Kvs;
+use kvs_rng::layout::Level;
 use parking_lot::Mutex;
 
 use crate::check::Violation;
@@ -91,6 +92,11 @@ trait Steps: Debug + Send + Sync {
     /// Runs or resumes the operation, until it has finished.
     async fn run(&self, context: &Context) -> Probed;
 
+    /// Reads a key that exists before and after the operation, and returns its name if the reply is that it doesn't exist.
+    async fn missing_key(&self, _context: &Context) -> Option<String> {
+        None
+    }
+
     /// Checks the result through a node of the healed cluster.
     async fn check(&self, _context: &Context) -> Probed {
         Ok(())
@@ -112,6 +118,8 @@ struct Slot {
     started_ms: OnceLock<u64>,
     /// Whether the clients were still working at the start.
     has_load: OnceLock<bool>,
+    /// Whether the ring had feature level 5 at the start.
+    has_states: OnceLock<bool>,
     finished_ms: OnceLock<u64>,
     /// The failed steps, and the failed checks.
     failures: Mutex<Vec<String>>,
@@ -131,6 +139,7 @@ impl Operations {
             prepared_ms: OnceLock::new(),
             started_ms: OnceLock::new(),
             has_load: OnceLock::new(),
+            has_states: OnceLock::new(),
             finished_ms: OnceLock::new(),
             failures: Mutex::default(),
             problems: Mutex::default(),
@@ -141,9 +150,26 @@ impl Operations {
     /// Runs the steps that no other node is running, if this node has a Redis server. Never returns.
     pub(crate) async fn run(&self, context: &Context) {
         if context.redis.is_some() {
-            join_all(self.0.iter().map(|slot| self.operate(slot, context))).await;
+            let work = |slot| join(self.operate(slot, context), self.watch(slot, context));
+            join_all(self.0.iter().map(work)).await;
         }
         pending().await
+    }
+
+    /// Checks that no read misses a key while the operation runs. A ring promises that from feature level 5 on.
+    async fn watch(&self, slot: &Slot, context: &Context) {
+        let context = context.named(&format!("reads during {:?}", slot.operation));
+        while slot.finished_ms.get().is_none() {
+            context.pause(POLL_MS_MAX).await;
+            if slot.has_states.get() == Some(&true)
+                && let Some(key) = slot.steps.missing_key(&context).await
+            {
+                slot.problems
+                    .lock()
+                    .push(format!("node {}: {key} was reported as missing", context.node));
+                return;
+            }
+        }
     }
 
     async fn operate(&self, slot: &Slot, context: &Context) {
@@ -160,6 +186,8 @@ impl Operations {
             } else if self.start_ms(context.world.scenario.seed).is_some_and(|ms| ms <= time.ms()) {
                 slot.started_ms.get_or_init(|| time.ms());
                 slot.has_load.get_or_init(|| context.is_working());
+                slot.has_states
+                    .get_or_init(|| context.kvs.node().is_some_and(|it| it.has_level(Level::V5)));
                 (slot.steps.run(&context).await, &slot.finished_ms)
             } else {
                 continue;

@@ -3,14 +3,15 @@
 //! A full restore would undo the clients' writes, so it is a [drill](crate::scenario::Drill::Restore).
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use futures_util::future::try_join_all;
 use kvs::archive::RestoreOptions;
 
 use super::{Steps, expect};
-use crate::backup::Archive;
-use crate::probes::Probed;
+use crate::backup::{Archive, wallet};
+use crate::probes::{Probed, with_retries};
 use crate::workloads::Context;
 
 const PREFIX: &str = "restored/";
@@ -18,7 +19,11 @@ const PREFIX: &str = "restored/";
 const KEYS: u64 = 20;
 
 #[derive(Debug, Default)]
-pub(super) struct Restore(OnceLock<Archive>);
+pub(super) struct Restore {
+    archive: OnceLock<Archive>,
+    /// Whether the restore has warned against retries, as it does before an upgrade to level 5.
+    has_warned: AtomicBool,
+}
 
 fn register(context: &Context, key: u64) -> kvs::Register<u64> {
     context.kvs.register(format!("{PREFIX}{key}"))
@@ -32,23 +37,34 @@ async fn set(context: &Context, keys: u64, value: u64) -> Probed {
 #[async_trait(?Send)]
 impl Steps for Restore {
     async fn prepare(&self, context: &Context) -> Probed {
-        if self.0.get().is_none() {
+        if self.archive.get().is_none() {
             set(context, KEYS, 1).await?;
+            wallet::credit(&context.kvs, wallet::SAVED).await?;
             let archive = Archive::new()?;
             context.kvs.save(archive.path(), |_| {}).await?;
-            self.0.get_or_init(|| archive);
+            self.archive.get_or_init(|| archive);
         }
+        wallet::credit(&context.kvs, wallet::UNDONE).await?;
         set(context, 2 * KEYS, 2).await
     }
 
     async fn run(&self, context: &Context) -> Probed {
-        let archive = self.0.get().ok_or("there is no archive")?;
+        let archive = self.archive.get().ok_or("there is no archive")?;
         let options = RestoreOptions::default().prefix(PREFIX).replace(true);
-        context.kvs.restore(archive.path(), &options, |_| {}).await?;
-        Ok(())
+        let report = context.kvs.restore_with_report(archive.path(), &options, |_| {}).await?;
+        self.has_warned.store(report.retry_warning.is_some(), Ordering::Relaxed);
+        with_retries(|| wallet::retry(&context.kvs)).await
+    }
+
+    async fn missing_key(&self, context: &Context) -> Option<String> {
+        let key = context.draw.below(KEYS);
+        matches!(register(context, key).get().await, Ok(None)).then(|| format!("{PREFIX}{key}"))
     }
 
     async fn check(&self, context: &Context) -> Probed {
+        if !self.has_warned.load(Ordering::Relaxed) {
+            wallet::check(&context.kvs).await?;
+        }
         let found = try_join_all((0..2 * KEYS).map(async |key| register(context, key).get().await));
         let saved = (0..2 * KEYS).map(|key| (key < KEYS).then_some(1));
         expect("restored values", found.await?, saved.collect())

@@ -3,13 +3,17 @@
 //! Often a first attempt is interrupted, because its client hangs up or its node crashes. The cluster must then refuse
 //! writes. Often one node misses the last attempt, and returns with the replaced data.
 
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use kvs::Kvs;
 use kvs::archive::RestoreOptions;
 use kvs_core::{CallOptions, Database, Key};
+use tokio::time::sleep;
 
-use crate::backup::{Archive, Contents};
+use crate::backup::{Archive, Contents, wallet};
 use crate::check::Violation;
 use crate::probes::{Probe, Probed, with_retries};
 use crate::run::Driver;
@@ -24,6 +28,11 @@ const NOTICING_MS: u64 = 30_000;
 const DETECTING_MS: u64 = 3_000;
 /// The time for committed writes to reach the stored rows, in which GC looks for entities.
 const APPLYING_MS: u64 = 3_000;
+/// The pause between the reads during a restore.
+const READ_PAUSE: Duration = Duration::from_millis(20);
+
+/// A key that exists before and after the restore.
+const KEPT: &str = "kept by the restore";
 
 /// The archive, and the cluster's contents when it was saved.
 type Saved = Arc<(OnceLock<Archive>, OnceLock<Contents>)>;
@@ -48,11 +57,14 @@ impl Driver<'_> {
         self.until_healthy()?;
         self.collect_garbage()?;
         // A walk leaves its failures to the next one, for example while a bucket changes its owner.
-        if self.failure_of(with(&saved, compare).at(first))?.is_none() {
-            return Ok(());
+        if self.failure_of(with(&saved, compare).at(first))?.is_some() {
+            self.collect_garbage()?;
+            self.probe(
+                with(&saved, compare).at(first),
+                "a replacing restore yields what was saved",
+            )?;
         }
-        self.collect_garbage()?;
-        self.probe(with(&saved, compare).at(first), "a replacing restore yields what was saved")
+        self.probe(Probe::new(retry_orders).at(first), "a retry counts once after a restore")
     }
 
     /// An archive may hold the rows of cleared items, which GC deletes at any time. Comparisons must not see them.
@@ -93,6 +105,9 @@ fn with<F: Future<Output = Probed> + 'static>(saved: &Saved, task: fn(Saved, Kvs
 }
 
 async fn save(saved: Saved, kvs: Kvs) -> Probed {
+    with_retries(|| wallet::credit(&kvs, wallet::SAVED)).await?;
+    let kept = kvs.register::<u64>(KEPT);
+    with_retries(|| kept.set(&1)).await?;
     let archive = Archive::new()?;
     kvs.save(archive.path(), |_| {}).await?;
     let _ = saved.0.set(archive);
@@ -109,6 +124,7 @@ async fn change(kvs: &Kvs) -> Probed {
     for database in Database::all().take(2) {
         kvs.database(database).register::<u64>("unsaved").set(&1).await?;
     }
+    wallet::credit(kvs, wallet::UNDONE).await?;
     kvs.feed::<String>("feed/goals").add(&"unsaved".to_owned()).await?;
     kvs.entities().remove("feed/cards", &CallOptions::default()).await?;
     kvs.records().put(&Key::from("unsaved"), vec![1]).await?;
@@ -122,11 +138,31 @@ async fn change(kvs: &Kvs) -> Probed {
 async fn restore(saved: Saved, kvs: Kvs) -> Probed {
     let archive = saved.0.get().ok_or("there is no archive")?;
     let options = RestoreOptions::default().replace(true);
-    with_retries(|| kvs.restore(archive.path(), &options, |_| {})).await?;
-    Ok(())
+    let restored = pin!(with_retries(|| kvs.restore(archive.path(), &options, |_| {})));
+    let missed = pin!(async {
+        while !is_missing(&kvs).await {
+            sleep(READ_PAUSE).await;
+        }
+    });
+    match select(restored, missed).await {
+        Either::Left((restored, _)) => Ok(restored.map(drop)?),
+        Either::Right(_) => Err("a key was reported as missing".into()),
+    }
+}
+
+async fn is_missing(kvs: &Kvs) -> bool {
+    matches!(kvs.register::<u64>(KEPT).get().await, Ok(None))
+}
+
+async fn retry_orders(_: usize, kvs: Kvs) -> Probed {
+    with_retries(|| wallet::retry(&kvs)).await?;
+    with_retries(|| wallet::check(&kvs)).await
 }
 
 async fn expect_refusal(_: usize, kvs: Kvs) -> Probed {
+    if is_missing(&kvs).await {
+        return Err("a key was reported as missing".into());
+    }
     let record = kvs.records().put(&Key::from("refused"), vec![1]).await;
     let entity = kvs.register::<u64>("refused").set(&1).await;
     if record.is_ok() || entity.is_ok() {
