@@ -24,7 +24,7 @@ pub struct Mint {
     pub id: Option<Id>,
     /// The expiry time, if any, in milliseconds since 1970 UTC.
     pub ends_ms: Option<u64>,
-    /// Whether the coordinator's disk has lost data since, or the coordinator is no longer a replica of the key.
+    /// Whether the coordinator's disk has lost data since.
     pub is_orphaned: bool,
 }
 

@@ -6,7 +6,7 @@ use crate::history::{Action, Operation, Outcome};
 const CHECK: &str = "batches are atomic";
 
 /// Includes batches with an unknown outcome: if one row is read, so is every other row or a newer value. The exception is a
-/// batch whose coordinator lost its disk or its replica, because read repair may have copied only some rows before.
+/// batch whose coordinator lost its disk, because read repair may have copied only some rows before.
 pub(super) fn check(operations: &[Operation], order: &Order) -> Vec<Violation> {
     let last: Vec<_> = operations.iter().filter(|read| read.round.is_some()).collect();
     let last_round = last.iter().filter_map(|read| read.round).max();

@@ -64,15 +64,7 @@ pub(crate) struct Observed {
 
 impl Observed {
     pub(crate) fn of(world: &World) -> Self {
-        let mut versions = world.mints.by_key();
-        if let Some(layout) = world.newest_layout() {
-            for (key, versions) in &mut versions {
-                let replicas = layout.replicas(layout.bucket_of(key.partition()));
-                let orphans = versions.iter_mut().filter(|it| !replicas.contains(&it.rank.1.node));
-                orphans.for_each(|it| it.is_orphaned = true);
-            }
-        }
-        let order = Order::new(versions);
+        let order = Order::new(world.mints.by_key());
         Self { order, replicas: Replicas::of(world), nodes: world.reports().len() }
     }
 }
