@@ -91,12 +91,8 @@ impl Driver<'_> {
         self.compare(CHECK, &expected, &found, |name| {
             // Each ring has closed the overdue periods, and delivered the pending closings, at its own time.
             let has_timers = name.starts_with("board ") || name.ends_with("closings");
-            // A restore resumes the TTLs of an unfinished import. After a promotion, the operator does that.
-            let has_imported_ttl = name.contains("lasting/") || name.contains("expired/");
             let is_record = name.starts_with("record ");
-            !(name.contains(REFUSED_KEY)
-                || is_early && (has_timers || has_imported_ttl)
-                || is_record && !has_same_base)
+            !(name.contains(REFUSED_KEY) || is_early && has_timers || is_record && !has_same_base)
         });
         let write = Probe::on_keys(|_, key, kvs| async move {
             Ok(kvs.increment(format!("promoted/{key}"), 1).await? > 0)
