@@ -29,6 +29,28 @@ pinned! {
     backup_restore_builds_expiry: 107 during [Backup, Restore, Builds, MassExpiry],
 }
 
+/// Like `pinned`, for seeds that also have a continuous backup and a standby.
+macro_rules! shipped {
+    ($($test:ident: $seed:literal during $operations:expr,)*) => {
+        const SHIPPED: &[&[Operation]] = &[$(&$operations),*];
+        $(
+            #[test]
+            #[ignore = "takes a minute: cargo xtask test --thorough"]
+            fn $test() {
+                let scenario = Scenario::new($seed, Some(3)).during(&$operations);
+                assert_eq!(run(scenario.with_shipping()).violations, []);
+            }
+        )*
+    };
+}
+
+shipped! {
+    logs_are_shipped_during_long_operations: 4 during [Move, Rebalance, Builds],
+    logs_are_shipped_during_a_restore: 4 during [Restore],
+    shipping_has_a_gap_during_long_operations: 107 during [Move, Rebalance, Builds, Restore],
+    a_standby_is_promoted_during_an_import: 4 during [Import, Upgrade, Backup, MassExpiry],
+}
+
 /// Asserts that the run is correct, that all operations overlapped under load, and that every workload made progress.
 fn run_during(seed: u64, operations: &[Operation]) {
     let run = run(Scenario::new(seed, Some(3)).during(operations));
@@ -48,19 +70,12 @@ fn run_during(seed: u64, operations: &[Operation]) {
 #[test]
 fn every_pair_of_operations_has_a_pinned_seed() {
     for first in Operation::value_variants() {
+        let is_shipped = SHIPPED.iter().any(|it| it.contains(first));
+        assert!(is_shipped, "no pinned seed ships logs during {first:?}");
         for second in Operation::value_variants() {
             let is_covered = PINNED.iter().any(|it| it.contains(first) && it.contains(second));
             assert!(is_covered, "no pinned seed runs {first:?} during {second:?}");
         }
-    }
-}
-
-#[test]
-#[ignore = "takes a minute: cargo xtask test --thorough"]
-fn logs_are_shipped_during_long_operations() {
-    for operations in [&[Move, Rebalance, Builds][..], &[Restore]] {
-        let scenario = Scenario::new(4, Some(3)).during(operations);
-        assert_eq!(run(scenario.with_shipping()).violations, []);
     }
 }
 

@@ -502,7 +502,7 @@ fn nodes_that_restart_with_a_slow_clock_date_no_write_too_early() {
     ship_correctly(Scenario::new(14_034, Some(3)).with_shipping().with_bad_disk());
 }
 
-in_parts!(shipping_is_correct_under_faults, u64, 2..=7, |seeds| {
+in_parts!(shipping_is_correct_under_faults, u64, 1..=8, |seeds| {
     for seed in seeds {
         ship_correctly(Scenario::new(seed, Some(3)).with_shipping());
     }
