@@ -41,7 +41,7 @@
 //! level `debug`.
 //!
 //! # Modules
-//! - `port`: the options, and the handle of an open port.
+//! - `port`: the options, and the handle of an open port. `in_memory`: a port without sockets.
 //! - `router`: the paths. `middleware`: the steps before a handler. `app`: the state that handlers share.
 //! - `auth`: authentication. `audit`: the audit log. `rights`: what users may do.
 //! - `console`: the web console. `console_api`: its own routes. `origin`: refuses requests from other sites.
@@ -72,6 +72,7 @@ mod cursor;
 mod error;
 mod events;
 mod idempotency;
+mod in_memory;
 mod jobs;
 mod json;
 mod keyed_request;
@@ -106,6 +107,7 @@ mod transactions;
 mod transfer;
 mod validate;
 
+pub use in_memory::InMemoryPort;
 #[doc(inline)]
 pub use kvs_frontend::{Security, ServeError};
 pub use port::{Listening, Options, serve, serve_shared};

@@ -150,6 +150,14 @@ pub(crate) fn listen(
     Ok(Listening { address, stop, task, app, stall_responder, tasks: Vec::new() })
 }
 
+/// Connects the port with the state `app` to those of the other nodes.
+pub(crate) fn serve_peers(app: &AppState, kvs: &Kvs) {
+    attempts::serve_peers(kvs);
+    if let Some(forwarding) = Forwarding::start(kvs) {
+        app.transactions.get_or_init(|| forwarding);
+    }
+}
+
 impl Listening {
     /// Returns the bound address.
     pub fn address(&self) -> SocketAddr {
@@ -159,10 +167,7 @@ impl Listening {
     /// Connects the port to those of the other nodes. Call this after [`serve_shared`], once the store is open.
     #[doc(hidden)]
     pub fn serve_peers(&self, kvs: &Kvs) {
-        attempts::serve_peers(kvs);
-        if let Some(forwarding) = Forwarding::start(kvs) {
-            self.app.transactions.get_or_init(|| forwarding);
-        }
+        serve_peers(&self.app, kvs);
     }
 
     /// Closes the port, and waits up to five seconds for the requests in progress. A running job is cancelled.
