@@ -28,7 +28,8 @@
 //! once, and only when a majority of the clocks has reached its end.
 //!
 //! Each seed also selects a few [workloads]: a model of each data type, transactions, job queues and waiters. Others
-//! use pipelines, transactions, scripts and blocking pops through real Redis servers, over in-memory streams.
+//! use pipelines, transactions, scripts and blocking pops through real Redis servers, over in-memory streams. A shop can
+//! send transactions to real [HTTP ports](Scenario::with_http), and retry them as our clients do.
 //!
 //! A scenario may run all workloads during [long operations](operations), such as a move of database 0 and a backup.
 //!
@@ -59,6 +60,7 @@
 //! cargo xtask sim --workload NAME     run this workload with every seed
 //! cargo xtask sim --during-any        run all workloads during long operations
 //! cargo xtask sim --shipping          add a continuous backup and a standby
+//! cargo xtask sim --http              add the HTTP workload to every seed
 //! cargo xtask sim --bad-disk          give one node a bad disk in every seed
 //! cargo xtask sim --without RULE      expect a violation
 //! ```
@@ -76,6 +78,7 @@ pub mod disk;
 pub mod entities;
 pub mod history;
 mod host;
+mod http;
 mod isolation;
 pub mod net;
 pub mod operations;

@@ -9,6 +9,7 @@ use clap::builder::PossibleValuesParser;
 use clap::{Parser, ValueEnum};
 use kvs_core::env::{Clock, SystemClock};
 use kvs_sim::operations::Operation;
+use kvs_sim::random::Draw;
 use kvs_sim::rules::Rule;
 use kvs_sim::scenario::{Fault, NODES, Shipping};
 use kvs_sim::shipping::Progress;
@@ -45,6 +46,9 @@ struct Cli {
     /// Give one node a disk that flips bits, loses synced writes, fails reads or hangs. By default, some seeds do.
     #[arg(long, conflicts_with = "without", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     bad_disk: Option<bool>,
+    /// Add the workload `http-shop`. By default, half of the seeds do, unless another option restricts the workloads.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    http: Option<bool>,
     /// Run three nodes briefly, without the seed's crashes, partitions and workloads. It tries more bad disks in the same time.
     #[arg(long, conflicts_with_all = ["without", "nodes"])]
     short: bool,
@@ -60,6 +64,11 @@ impl Cli {
 
     fn has_bad_disk(&self, seed: u64) -> bool {
         self.bad_disk.unwrap_or(self.without.is_none() && Scenario::draws_bad_disk(seed))
+    }
+
+    fn has_http(&self, seed: u64) -> bool {
+        let is_unrestricted = self.without.is_none() && self.workload.is_empty() && !self.short;
+        self.http.unwrap_or(is_unrestricted && Draw::new(seed, "http").chance(50))
     }
 
     fn operations(&self, seed: u64) -> Vec<Operation> {
@@ -102,6 +111,9 @@ fn main() -> ExitCode {
         } else if !cli.workload.is_empty() {
             let is_named = |name: &&str| cli.workload.iter().any(|named| named == name);
             scenario.workloads = workloads::names().filter(is_named).collect();
+        }
+        if cli.has_http(seed) {
+            scenario = scenario.with_http();
         }
         if cli.ships(seed) {
             scenario = scenario.with_shipping();
@@ -214,9 +226,10 @@ fn print_violations(run: &Run, cli: &Cli) {
         .collect();
     let shipping = if cli.ships(seed) { " --shipping" } else { "" };
     let short = if cli.short { " --short" } else { "" };
+    let http = cli.http.map_or(String::new(), |it| format!(" --http={it}"));
     let bad_disk = cli.bad_disk.map_or(String::new(), |it| format!(" --bad-disk={it}"));
     println!(
-        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{bad_disk}{short} --verbose"
+        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{bad_disk}{http}{short} --verbose"
     );
 }
 

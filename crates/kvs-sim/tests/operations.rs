@@ -64,7 +64,30 @@ fn run_during(seed: u64, operations: &[Operation]) {
 
     let acknowledged = run.world.workloads.acknowledged().into_iter();
     let active = acknowledged.filter(|(_, writes)| *writes > 0).map(|(name, _)| name);
-    assert_eq!(Vec::from_iter(active), Vec::from_iter(workloads::names()));
+    assert_eq!(
+        Vec::from_iter(active),
+        Vec::from_iter(workloads::names().filter(|it| *it != "http-shop"))
+    );
+}
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn http_orders_count_once_during_long_operations() {
+    for operations in [[Move, Import, Backup, Restore], [Rebalance, Upgrade, Builds, MassExpiry]] {
+        let run = run(Scenario::new(107, Some(3)).during(&operations).with_http());
+        assert_eq!(run.violations, [], "{operations:?}");
+        assert!(!run.world.workloads.acknowledged().contains(&("http-shop", 0)), "{operations:?}");
+    }
+}
+
+#[test]
+fn http_retries_count_once_across_a_move_and_a_restore() {
+    let scenario =
+        Scenario { clients: 0, lasts_ms: 12_000, ..Scenario::calm(1) }.during(&[Move, Restore]);
+    let run = run(Scenario { workloads: Vec::new(), ..scenario }.with_http());
+    assert_eq!(run.violations, []);
+    assert_eq!(run.world.operations.spans().len(), 2, "an operation started after the clients");
+    assert_ne!(run.world.workloads.acknowledged(), [("http-shop", 0)]);
 }
 
 #[test]

@@ -15,9 +15,9 @@ fn report(run: &Run) -> String {
     let violations: Vec<_> = run.violations.iter().map(ToString::to_string).collect();
     let Scenario { seed, nodes, late, .. } = run.scenario;
     let (nodes, what) = (nodes - late, violations.join("\n"));
-    let bad_disk = run.scenario.has_bad_disk();
+    let (bad_disk, http) = (run.scenario.has_bad_disk(), run.scenario.has_http());
     format!(
-        "{what}\n  to replay: cargo xtask sim --seed {seed} --nodes {nodes} --bad-disk={bad_disk} --verbose"
+        "{what}\n  to replay: cargo xtask sim --seed {seed} --nodes {nodes} --bad-disk={bad_disk} --http={http} --verbose"
     )
 }
 
@@ -215,6 +215,35 @@ fn the_redis_workloads_replay_exactly() {
     assert_eq!(history, second.world.workloads.history());
     assert_eq!(first.hash, second.hash);
 }
+
+#[test]
+fn the_http_workload_is_correct_and_replays_exactly() {
+    let faults = vec![
+        (2_000, Fault::HangUp(1)),
+        (2_500, Fault::Kill(0)),
+        (3_000, Fault::Start(0)),
+        (4_000, Fault::Pause(2)),
+    ];
+    let scenario =
+        Scenario { clients: 0, lasts_ms: 6_000, faults, ..Scenario::calm(1) }.with_http();
+    let (first, second) = (run(scenario.clone()), run(scenario));
+    assert!(first.violations.is_empty(), "{}", report(&first));
+    let history = first.world.workloads.history();
+    // An acknowledged order, a failed condition, and a retry after a lost response.
+    for event in ["Some(Response { status: 200", "condition_failed", "None, Some("] {
+        assert!(history.iter().any(|line| line.contains(event)), "no {event:?} in {history:#?}");
+    }
+    assert_eq!(history, second.world.workloads.history());
+    assert_eq!(first.hash, second.hash);
+}
+
+in_parts!(http_orders_count_once_under_faults, u64, 1..=8, |seeds| {
+    for seed in seeds {
+        let run = run(Scenario::new(seed, None).with_http());
+        assert!(run.violations.is_empty(), "{}", report(&run));
+        assert!(!run.world.workloads.acknowledged().contains(&("http-shop", 0)), "seed {seed}");
+    }
+});
 
 #[test]
 fn a_ring_survives_a_lost_zone_a_frozen_owner_and_hang_ups() {

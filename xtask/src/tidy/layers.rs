@@ -148,6 +148,7 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-store",
             "kvs-transfer",
             "kvs-redis",
+            "kvs-http",
             "kvs-check",
         ],
     ),

@@ -11,7 +11,7 @@ use crate::redis::{Reply, ask};
 use crate::retry::eventually;
 use crate::workloads::Context;
 
-const TARGET: u8 = 1;
+pub(crate) const TARGET: u8 = 1;
 /// The number of keys that no client uses. They make the move last.
 const KEYS: usize = 200;
 

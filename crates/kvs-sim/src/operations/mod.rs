@@ -32,7 +32,7 @@ use crate::retry::eventually;
 use crate::workloads::Context;
 use crate::world::Phase;
 
-pub(crate) use database_move::reopen_database_0;
+pub(crate) use database_move::{TARGET as MOVE_TARGET, reopen_database_0};
 
 /// The longest pause before a node looks for work, in milliseconds. Each failure of a step adds as much.
 const POLL_MS_MAX: u64 = 200;
@@ -212,6 +212,14 @@ impl Operations {
     fn start_ms(&self, seed: u64) -> Option<u64> {
         let draw = Draw::new(seed, "start of the operations");
         Some(self.prepared_ms()? + draw.between(500, if draw.chance(50) { 1_000 } else { 10_000 }))
+    }
+
+    pub(crate) fn is_prepared(&self, operation: Operation) -> bool {
+        self.0.iter().any(|it| it.operation == operation && it.prepared_ms.get().is_some())
+    }
+
+    pub(crate) fn has_finished(&self, operation: Operation) -> bool {
+        self.0.iter().any(|it| it.operation == operation && it.finished_ms.get().is_some())
     }
 
     pub(crate) fn have_finished(&self) -> bool {

@@ -11,6 +11,7 @@ use kvs::archive::RestoreOptions;
 
 use super::{Steps, expect};
 use crate::backup::{Archive, wallet};
+use crate::http::WalletCall;
 use crate::probes::{Probed, with_retries};
 use crate::workloads::Context;
 
@@ -40,11 +41,13 @@ impl Steps for Restore {
         if self.archive.get().is_none() {
             set(context, KEYS, 1).await?;
             wallet::credit(&context.kvs, wallet::SAVED).await?;
+            WalletCall::SavedCredit.send(context).await?;
             let archive = Archive::new()?;
             context.kvs.save(archive.path(), |_| {}).await?;
             self.archive.get_or_init(|| archive);
         }
         wallet::credit(&context.kvs, wallet::UNDONE).await?;
+        WalletCall::UndoneCredit.send(context).await?;
         set(context, 2 * KEYS, 2).await
     }
 
@@ -64,6 +67,9 @@ impl Steps for Restore {
     async fn check(&self, context: &Context) -> Probed {
         if !self.has_warned.load(Ordering::Relaxed) {
             wallet::check(&context.kvs).await?;
+        }
+        for call in [WalletCall::SavedCredit, WalletCall::UndoneCredit, WalletCall::FinalRead] {
+            call.send(context).await?;
         }
         let found = try_join_all((0..2 * KEYS).map(async |key| register(context, key).get().await));
         let saved = (0..2 * KEYS).map(|key| (key < KEYS).then_some(1));

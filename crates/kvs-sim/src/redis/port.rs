@@ -10,7 +10,6 @@ use kvs_redis::InMemoryPort;
 use tokio::io::{DuplexStream, duplex};
 use tokio::time::sleep;
 
-use crate::random::Draw;
 use crate::scenario::{Drill, Scenario};
 
 /// The buffer size of a connection. The requests of an exchange always fit.
@@ -32,14 +31,10 @@ impl Port {
         kvs: &Kvs,
         env: &Env,
     ) -> Option<Arc<Self>> {
-        if scenario.drill == Some(Drill::BusyMachines) {
-            return Some(Self::new(kvs, env));
-        }
         let is_used = scenario.workloads.iter().any(|name| name.starts_with("redis-"))
-            || !scenario.operations.is_empty();
-        // One seed in four has such a node.
-        let embedded = Draw::new(scenario.seed, "embedded node").index(scenario.nodes * 4);
-        (is_used && node != embedded).then(|| Self::new(kvs, env))
+            || !scenario.operations.is_empty()
+            || scenario.drill == Some(Drill::BusyMachines);
+        (is_used && !scenario.is_embedded(node)).then(|| Self::new(kvs, env))
     }
 
     fn new(kvs: &Kvs, env: &Env) -> Arc<Self> {

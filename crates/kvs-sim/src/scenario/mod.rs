@@ -9,6 +9,7 @@ mod fault;
 mod operations;
 mod operator;
 mod plan;
+mod ports;
 mod shipping;
 mod zones;
 

@@ -13,7 +13,7 @@ use crate::workloads;
 const QUIET_MS: u64 = 4_000;
 
 impl Scenario {
-    /// Returns this scenario with all workloads, which run during `operations`.
+    /// Returns this scenario with all workloads, which run during `operations`. Add the HTTP workload [separately](Self::with_http).
     #[must_use]
     pub fn during(mut self, operations: &[Operation]) -> Self {
         // The layout must not change while a node runs on an old directory.
@@ -24,7 +24,7 @@ impl Scenario {
             nodes: self.nodes + joining,
             late: self.late + joining,
             lasts_ms: self.lasts_ms + QUIET_MS,
-            workloads: workloads::names().collect(),
+            workloads: workloads::names().filter(|name| *name != workloads::HTTP).collect(),
             operations: operations.to_vec(),
             ..self
         }

@@ -17,6 +17,7 @@
 //! | `redis-pipelines`, `redis-transfers`, `redis-queues` | pipelines, transactions, scripts and blocking pops keep their guarantees through real Redis servers |
 //! | `redis-limits`, `redis-closings` | a transaction above the limit changes nothing, and each closing reaches its feed |
 //! | `redis-expiry`, `redis-move` | no `expired` event is false, and moving database 0 loses no write |
+//! | `http-shop` | a retried HTTP transaction is applied once, a refused one never, and money is conserved |
 
 mod copies;
 mod hot_reads;
@@ -35,6 +36,7 @@ use std::sync::{Arc, OnceLock};
 use futures_util::future::join_all;
 
 use crate::check::Violation;
+use crate::http;
 use crate::random::Draw;
 use crate::redis;
 use crate::world::ROUNDS;
@@ -77,6 +79,7 @@ const ALL: &[Row] = &[
     ("redis-closings", new::<redis::Closings>),
     (EXPIRY, new::<redis::Expiry>),
     (MOVE, new::<redis::Pushes>),
+    (HTTP, new::<http::Shop>),
 ];
 
 /// Runs in the seeds of `redis-pipelines`.
@@ -85,6 +88,8 @@ const EXPIRY: &str = "redis-expiry";
 const TIERS: &str = "tiers";
 /// Runs only during [long operations](crate::operations).
 pub const MOVE: &str = "redis-move";
+/// Runs only in scenarios [with HTTP ports](crate::Scenario::with_http).
+pub(crate) const HTTP: &str = "http-shop";
 
 fn new<W: Workload + Default + 'static>() -> Arc<dyn Workload> {
     Arc::new(W::default())
@@ -94,7 +99,7 @@ const fn of_type<T: DataType>() -> Row {
     (T::NAME, new::<TypeWorkload<T>>)
 }
 
-/// Seeds 1 to `CYCLE` together run every workload but [`MOVE`] once, and so does each following group of as many seeds.
+/// Seeds 1 to `CYCLE` together run every workload but [`MOVE`] and `http-shop` once, and so does each following group of as many seeds.
 pub const CYCLE: u64 = 5;
 
 /// Returns the names of all workloads.
@@ -105,7 +110,8 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// Returns the names of the workloads that `seed` selects.
 pub fn of_seed(seed: u64) -> Vec<&'static str> {
     let index = seed.wrapping_sub(1);
-    let mut shuffled: Vec<_> = names().filter(|it| ![EXPIRY, TIERS, MOVE].contains(it)).collect();
+    let mut shuffled: Vec<_> =
+        names().filter(|it| ![EXPIRY, TIERS, MOVE, HTTP].contains(it)).collect();
     shuffled.sort_by_key(|name| Draw::new(index / CYCLE, name).number());
     let dealt = (0..CYCLE).cycle().zip(shuffled);
     let mut selected: Vec<_> =
@@ -205,7 +211,8 @@ mod tests {
     #[test]
     fn each_cycle_of_seeds_runs_every_workload_once() {
         for first in [1, CYCLE + 1] {
-            let selected: Vec<_> = (first..first + CYCLE).flat_map(of_seed).chain([MOVE]).collect();
+            let selected: Vec<_> =
+                (first..first + CYCLE).flat_map(of_seed).chain([MOVE, HTTP]).collect();
             assert_eq!(selected.len(), ALL.len());
             assert_eq!(BTreeSet::from_iter(selected).len(), ALL.len());
         }

@@ -12,6 +12,7 @@ use kvs_core::env::Env;
 use kvs_core::{CallOptions, Database};
 use tokio::time::sleep;
 
+use crate::http;
 use crate::random::Draw;
 use crate::redis::Port;
 use crate::world::{Phase, World};
@@ -57,6 +58,8 @@ pub(crate) struct Context {
     pub(crate) entities: Executor,
     /// The node's Redis server, if it has one.
     pub(crate) redis: Option<Arc<Port>>,
+    /// The node's HTTP port, if it has one.
+    pub(crate) http: Option<http::Port>,
     /// The node's clock and randomness.
     pub(crate) env: Env,
     /// This client's own random sequence.
@@ -75,6 +78,7 @@ impl Context {
             entities: home.entities().clone(),
             kvs: home,
             redis: Port::start(&world.scenario, node, kvs, env),
+            http: http::Port::start(&world.scenario, node, kvs),
             env: env.clone(),
             draw,
             name,
