@@ -17,10 +17,8 @@ pub const PULL_JOB: u64 = u64::from_be_bytes(*b"\0\0\0\0pull");
 /// The job id of the background mover, whose writes are admitted only while the layout has a move.
 pub const MOVE_JOB: u64 = u64::from_be_bytes(*b"\0\0\0\0move");
 
-/// The words that identify the refusal of a moved database. Errors of that kind cross the network as text.
-pub const MOVED_REFUSAL: &str = "has moved to database";
-/// The words that identify the refusal of a database that follows an import.
-pub const FOLLOWING_REFUSAL: &str = "follows a Redis server";
+/// The `operation` of a `DbaError::Ring` that says that a database has moved, or follows an import.
+pub const DATABASE_ACCESS: &str = "database access";
 
 /// The events of all keys, for notifications and client-side caches.
 pub mod key_events {

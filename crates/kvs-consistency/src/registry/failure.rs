@@ -6,7 +6,7 @@
 use kvs_collections::RegisterError;
 use kvs_core::entity::operation::{OperationError, Refusal, Since};
 use kvs_core::file::FileError;
-use kvs_core::internal::{FOLLOWING_REFUSAL, MOVED_REFUSAL};
+use kvs_core::internal::DATABASE_ACCESS;
 use kvs_core::{DbaError, Outcome};
 use kvs_sort::LeaderboardError;
 use kvs_sort::table::TableError;
@@ -142,8 +142,8 @@ pub(crate) fn may_be_unsupported(error: &DbaError) -> bool {
         DbaError::Unsupported { .. } | DbaError::Decode { what: COMMAND | READ_BY_OWNER, .. } => {
             true
         }
-        DbaError::Ring { reason, outcome: Outcome::NotApplied, is_retryable: false, .. } => {
-            !reason.contains(MOVED_REFUSAL) && !reason.contains(FOLLOWING_REFUSAL)
+        DbaError::Ring { operation, outcome: Outcome::NotApplied, is_retryable: false, .. } => {
+            *operation != DATABASE_ACCESS
         }
         _ => false,
     }
@@ -207,15 +207,18 @@ pub(super) const READ_BY_OWNER: &str = "data at the entity's owner";
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::registry::wire_error::WireError;
 
     #[test]
     fn a_closed_database_is_not_mistaken_for_an_old_ring() {
-        let outcome = Outcome::NotApplied;
-        let received =
-            |reason| DbaError::Ring { operation: COMMAND, reason, outcome, is_retryable: false };
-        assert!(may_be_unsupported(&received(needs_upgrade().to_string())));
-        for reason in ["database 0 has moved to database 1", "database 0 follows a Redis server"] {
-            assert!(!may_be_unsupported(&received(reason.to_owned())), "{reason}");
-        }
+        let received = |error| DbaError::from(WireError::from(&Failure::Dba(error)).into_failure());
+        let moved = || DbaError::Ring {
+            operation: DATABASE_ACCESS,
+            reason: "database 0 has moved to database 1".to_owned(),
+            outcome: Outcome::NotApplied,
+            is_retryable: false,
+        };
+        assert!(may_be_unsupported(&received(needs_upgrade())));
+        assert!(!may_be_unsupported(&moved()) && !may_be_unsupported(&received(moved())));
     }
 }

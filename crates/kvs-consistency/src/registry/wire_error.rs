@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use kvs_collections::RegisterError;
 use kvs_core::entity::operation::Refusal;
 use kvs_core::file::FileError;
+use kvs_core::internal::DATABASE_ACCESS;
 use kvs_core::limits::LimitError;
 use kvs_core::{DbaError, Outcome};
 use kvs_sort::LeaderboardError;
@@ -296,12 +297,14 @@ impl WireError {
             Self::Other { reason, .. } if reason == DbaError::Fenced.to_string() => {
                 DbaError::Fenced
             }
-            Self::Other { reason, is_unknown, is_retryable } => DbaError::Ring {
-                operation: COMMAND,
-                reason,
-                outcome: if is_unknown { Outcome::Unknown } else { Outcome::NotApplied },
-                is_retryable,
-            },
+            Self::Other { reason, is_unknown, is_retryable } => {
+                let (operation, reason) = match reason.split_once(": ") {
+                    Some((DATABASE_ACCESS, rest)) => (DATABASE_ACCESS, rest.to_owned()),
+                    _ => (COMMAND, reason),
+                };
+                let outcome = if is_unknown { Outcome::Unknown } else { Outcome::NotApplied };
+                DbaError::Ring { operation, reason, outcome, is_retryable }
+            }
         };
         Failure::Dba(error)
     }

@@ -15,9 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvs_core::entity::capability::Usage;
-use kvs_core::internal::{
-    FOLLOWING_REFUSAL, IMPORT_JOB, IMPORT_PREFIX, MOVE_JOB, MOVED_REFUSAL, PULL_JOB,
-};
+use kvs_core::internal::{DATABASE_ACCESS, IMPORT_JOB, IMPORT_PREFIX, MOVE_JOB, PULL_JOB};
 use kvs_core::limits::check_partition;
 use kvs_core::{Database, DbaError, Outcome};
 use serde::{Deserialize, Serialize};
@@ -192,13 +190,13 @@ impl Layout {
         let Usage::Command { uses_value, changes_redis_key, .. } = usage else { return Ok(()) };
         let reason = match self.states.of(database) {
             DatabaseState::Following if changes_redis_key && !is_import => format!(
-                "database {database} {FOLLOWING_REFUSAL}; write to that server, or finish the import first"
+                "database {database} follows a Redis server; write to that server, or finish the import first"
             ),
             // A key that is too long for the other database stays.
             DatabaseState::Moved { to } | DatabaseState::Moving { to }
                 if uses_value && check_partition(&to.qualify(key)).is_ok() =>
             {
-                format!("database {database} {MOVED_REFUSAL} {to}; use --db {to} or db={to}")
+                format!("database {database} has moved to database {to}; use --db {to} or db={to}")
             }
             _ => return Ok(()),
         };
@@ -240,7 +238,7 @@ impl Layout {
 
 fn refusal(reason: String) -> DbaError {
     DbaError::Ring {
-        operation: "command",
+        operation: DATABASE_ACCESS,
         reason,
         outcome: Outcome::NotApplied,
         is_retryable: false,
