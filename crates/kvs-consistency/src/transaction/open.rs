@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvs_core::entity::capability::Usage;
 use kvs_core::entity::operation::{Context, LifecycleStep};
 use kvs_core::entity::{Begun, Marked, Rows, Scope, Submitted, Turn, header, lifecycle, whole};
 use kvs_core::env::Env;
 use kvs_core::limits::{at_most, transaction_bytes_max, transaction_ops_max};
-use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result};
+use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Key, Result};
 
 use super::growth::Growth;
 use super::{Names, refused};
@@ -39,6 +40,8 @@ pub(crate) struct Open {
     /// The holder of the fences that the commit ends.
     unfences: Option<u64>,
     recorder: Option<Box<Recorder>>,
+    /// One [bit](database_bit) for each database that was open when a command ran in it.
+    seen_open: u16,
 }
 
 /// The result of beginning a transaction.
@@ -88,6 +91,7 @@ impl Open {
             growth,
             unfences: None,
             recorder: Recorder::for_call(store, options),
+            seen_open: 0,
         };
         for (name, watched) in unchanged {
             let scope = open.scope(name)?;
@@ -163,7 +167,9 @@ impl Open {
         command: Command,
         env: &Env,
     ) -> Result<Answer> {
-        if !store.cluster().is_open(name) {
+        if store.cluster().is_open(name) {
+            self.seen_open |= database_bit(name);
+        } else {
             let usage = Box::pin(command.usage(store, name)).await?;
             store.cluster().admit(name, usage, Some(&self.turn))?;
         }
@@ -190,6 +196,12 @@ impl Open {
         if let Command::Become { other, is_moved } = command {
             let other: Arc<[u8]> = other.0.into();
             let source = self.scope(&other)?;
+            // A move deletes its source, which may be in another database.
+            if is_moved && !store.cluster().is_open(&other) {
+                let usage = async { Command::Key(KeyCommand::Delete).usage(store, &other).await };
+                let usage = Box::pin(usage).await?;
+                store.cluster().admit(&other, usage, Some(&self.turn))?;
+            }
             if let Err(error) = check_movable(name, header::type_of(&*scope, name).await?)
                 && exists(&source, &other).await?
             {
@@ -325,6 +337,12 @@ impl Open {
             let Some(batch) = scope.map(|it| it.take()).filter(|it| !it.is_empty()) else {
                 continue;
             };
+            // A move of the database may have begun since the commands ran, and would miss a key that they create.
+            if self.seen_open & database_bit(&name) != 0 {
+                let usage =
+                    Usage::Command { uses_value: true, uses_key: true, changes_redis_key: false };
+                store.cluster().admit(&name, usage, Some(&self.turn))?;
+            }
             if let Some(due_ms) = timers::due_after(&batch) {
                 Box::pin(timers::set(store, &name, due_ms, &mut marks)).await?;
             }
@@ -363,6 +381,10 @@ impl Drop for UndoOnDrop<'_> {
     fn drop(&mut self) {
         self.0.undo();
     }
+}
+
+fn database_bit(name: &[u8]) -> u16 {
+    1 << Database::of(name).number()
 }
 
 /// Fails if the entity `name`, of type `kind`, can't be renamed, copied or overwritten.

@@ -31,5 +31,7 @@ mod restores;
 mod services;
 #[cfg(feature = "cluster")]
 mod shipping;
+#[cfg(feature = "cluster")]
+mod states;
 mod timelines;
 mod values;
