@@ -1,8 +1,8 @@
 //! Scheduled and continuous backups, and the standby.
 //!
-//! Every node with a schedule reads the [shared state](kvs_frontend::status::backups) once a second. When a backup is due,
-//! the node that claims it first writes the archive to a local file, verifies it, stores it, records it, and applies
-//! retention. It renews its claim during that work. Another node takes over a claim that is no longer renewed.
+//! Every node with a schedule reads the [shared state](kvs_frontend::status::backups) once a second. The job runner chooses one
+//! of them. When a backup is due, that node claims it, writes the archive to a local file, verifies it, stores it, records it, and
+//! applies retention. It renews its claim during that work, and each renewal counts as a heartbeat of the job.
 //!
 //! - [`schedule`]: the settings. [`runner`]: claims and results. [`attempt`]: one archive. [`retention`]: which archives to delete.
 //! - [`command`]: a shell command as the destination.
@@ -21,6 +21,7 @@ use std::time::Duration;
 use futures_util::future::OptionFuture;
 use kvs::archive::shipping::{Shipper, Standby};
 use kvs::env::Background;
+use kvs::internal::jobs::ScheduleJob;
 use kvs::{Kvs, env};
 use kvs_frontend::ServeError;
 use kvs_frontend::message::one_line;
@@ -68,8 +69,8 @@ impl Scheduler {
         let task = match schedule {
             Some(schedule) => {
                 let chain = schedule.is_continuous.then(|| Chain::new(shipper.clone()));
-                let (kvs, backups) = (kvs.clone(), backups.clone());
-                env::spawn(run(Runner { kvs, backups, schedule, chain, node }, stopping))
+                let (job, kvs, backups) = (ScheduleJob::new(kvs), kvs.clone(), backups.clone());
+                env::spawn(run(Runner { kvs, job, backups, schedule, chain, node }, stopping))
             }
             None => env::spawn(observe(backups.clone(), stopping)),
         };
@@ -79,7 +80,7 @@ impl Scheduler {
         Ok((Self { stop, task, _shipping: shipping }, backups))
     }
 
-    /// Stops a running backup, and lets another node start one at once.
+    /// Stops a running backup, and releases its claim for the node that takes over.
     pub(crate) async fn stop(mut self) {
         self.stop.send_replace(true);
         let _ = timeout(STOP_TIMEOUT, &mut self.task).await;
@@ -97,6 +98,7 @@ async fn run(runner: Runner, stop: watch::Receiver<bool>) {
     let chain = OptionFuture::from(runner.chain.as_ref().map(|it| it.watch(&runner.backups)));
     tokio::select! {
         biased;
+        () = runner.job.run() => {}
         () = runner.run(stop) => {}
         () = runner.backups.watch_restores() => {}
         Some(()) = chain => {}

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvs::archive::shipping::Shipper;
 use kvs::cluster::ClusterId;
 use kvs::env::Env;
-use kvs::internal::jobs::heartbeat;
+use kvs::internal::jobs::{ScheduleJob, heartbeat};
 use kvs::{DbaError, Kvs, ReserveGuard};
 use kvs_frontend::error::Result;
 use kvs_frontend::message::one_line;
@@ -17,7 +17,7 @@ use kvs_transfer::location::name::BackupName;
 use kvs_transfer::location::{Location, shipping_failure};
 use metrics::counter;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::attempt::{Attempt, Stored};
 use super::continuous::{Chain, lacks_snapshots};
@@ -28,10 +28,8 @@ use super::schedule::{BackupSchedule, Destination};
 const TARGET: &str = "kvs::serve::backups::runner";
 /// How often a running backup renews its claim.
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
-/// A claim lapses once another node has seen it unchanged for this long, so clocks need not agree.
+/// A claim lapses after this long without a renewal or a heartbeat. Release 0.1.2 waits as long, but only for a renewal.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
-/// How much longer than the others a node waits after its own failure, in case the cause is local to it.
-const YIELD_MS: u64 = 2_000;
 /// How often recording a result is tried, a second apart. After that the claim lapses, and the backup is repeated.
 const RECORD_ATTEMPTS: u32 = 10;
 /// How long retention may take. The next backup deletes what is left.
@@ -42,6 +40,7 @@ const POLLS_PER_WARNING: u64 = 600;
 /// Runs a node's schedule.
 pub(super) struct Runner {
     pub(super) kvs: Kvs,
+    pub(super) job: ScheduleJob,
     pub(super) backups: Backups,
     pub(super) schedule: BackupSchedule,
     /// `None` unless the schedule is continuous.
@@ -57,18 +56,6 @@ enum Interruption {
     TakenOver,
 }
 
-/// Measures how long a claim has gone without a renewal.
-#[derive(Default)]
-struct ClaimTimer(Option<(Claim, Instant)>);
-
-impl ClaimTimer {
-    fn has_lapsed(&mut self, claim: &Claim) -> bool {
-        self.0.take_if(|(seen, _)| seen != claim);
-        let (_, since) = self.0.get_or_insert_with(|| (claim.clone(), Instant::now()));
-        since.elapsed() >= CLAIM_TIMEOUT
-    }
-}
-
 impl Runner {
     /// Polls the state at the start of every second, until `stop` is set.
     pub(super) async fn run(&self, mut stop: watch::Receiver<bool>) {
@@ -82,11 +69,11 @@ impl Runner {
         if let Some(node) = self.kvs.node() {
             self.delete_staged(node.id());
         }
-        let (mut timer, mut errors) = (ClaimTimer::default(), 0);
+        let (mut seen, mut errors) = (None, 0);
         loop {
             let next = async {
                 sleep(Duration::from_millis(1_000 - self.backups.now_ms() % 1_000)).await;
-                self.claim(&mut timer).await
+                self.claim(&mut seen).await
             };
             let claimed = tokio::select! {
                 biased;
@@ -109,16 +96,24 @@ impl Runner {
         self.chain.as_ref().map(|chain| &chain.shipper)
     }
 
-    /// Claims a backup if one is due and no live node is running it.
-    async fn claim(&self, timer: &mut ClaimTimer) -> Result<Option<Attempt>, DbaError> {
+    /// Claims a backup if this node is the active one, a backup is due, and no live node is running it. `seen` is the claim that the
+    /// previous call found.
+    async fn claim(&self, seen: &mut Option<Claim>) -> Result<Option<Attempt>, DbaError> {
         if self.backups.is_standby() {
             return Ok(None);
         }
         let id = Env::system().random.next_u64();
         let claim = |state: &mut BackupState| {
+            if *seen != state.claim {
+                seen.clone_from(&state.claim);
+                self.job.record_heartbeat();
+            }
+            if !self.job.is_active() {
+                return None;
+            }
             let now_ms = self.backups.now_ms();
             let is_scheduled = now_ms >= self.backups.due_ms(state, self.schedule.every_ms, now_ms);
-            if let Some(lapsed) = state.claim.take_if(|claim| timer.has_lapsed(claim)) {
+            if let Some(lapsed) = state.claim.take_if(|_| self.job.silence() >= CLAIM_TIMEOUT) {
                 self.delete_staged(lapsed.id);
                 let error = "the node stopped responding during the backup".to_owned();
                 state.record_failure(FailedBackup {
@@ -136,7 +131,7 @@ impl Runner {
         self.backups.update(claim).await
     }
 
-    /// Returns whether this node may start an attempt.
+    /// Returns whether it is time for an attempt.
     fn is_due(&self, state: &BackupState, now_ms: u64) -> bool {
         let every_ms = self.schedule.every_ms;
         let due_ms = match &self.chain {
@@ -144,10 +139,7 @@ impl Runner {
             Some(chain) if chain.wants_base(state) => state.earliest_ms(every_ms, now_ms),
             _ => self.backups.due_ms(state, every_ms, now_ms),
         };
-        let has_failed_here = state.failures > 0
-            && state.last_failure.as_ref().is_some_and(|it| it.node == self.node);
-        let delay_ms = if has_failed_here { YIELD_MS } else { 0 };
-        now_ms >= due_ms.saturating_add(delay_ms)
+        now_ms >= due_ms
     }
 
     /// Runs a claimed backup, records its result, and applies retention.
@@ -218,6 +210,9 @@ impl Runner {
             }
         };
         self.release(id, record).await;
+        if failure.is_some() {
+            self.job.hand_over();
+        }
     }
 
     /// Names the backup that starts at `started_ms`. Returns `None` if this node doesn't know its cluster yet.
@@ -314,32 +309,39 @@ impl Runner {
 mod tests {
     use super::*;
 
+    fn embedded_runner(dir: &std::path::Path) -> Runner {
+        let kvs = Kvs::memory();
+        let schedule = BackupSchedule::to_command("cat").unwrap().staging_dir(dir);
+        let (job, backups) = (ScheduleJob::new(&kvs), Backups::new(kvs.clone(), None));
+        Runner { kvs, job, backups, schedule, chain: None, node: String::new() }
+    }
+
+    /// The claim's holder sends no heartbeats, like a node of release 0.1.2.
     #[tokio::test(start_paused = true)]
     async fn a_claim_lapses_only_without_renewals() {
+        let dir = tempfile::tempdir().unwrap();
+        let (runner, mut seen) = (embedded_runner(dir.path()), None);
         let backup = RunningBackup { node: "n1".to_owned(), started_ms: 0 };
-        let (mut timer, mut claim) = (ClaimTimer::default(), Claim { id: 1, renewals: 0, backup });
-        for _ in 0..3 {
-            claim.renewals += 1;
-            assert!(!timer.has_lapsed(&claim));
-            sleep(CLAIM_TIMEOUT / 2).await;
-            assert!(!timer.has_lapsed(&claim));
-            sleep(CLAIM_TIMEOUT / 2).await;
+        for renewals in 0..3 {
+            let claim = Some(Claim { id: 1, renewals, backup: backup.clone() });
+            runner.backups.update(|state| state.claim.clone_from(&claim)).await.unwrap();
+            for _ in 0..2 {
+                assert!(runner.claim(&mut seen).await.unwrap().is_none());
+                sleep(CLAIM_TIMEOUT / 2).await;
+            }
         }
-        assert!(timer.has_lapsed(&claim));
+        assert!(runner.claim(&mut seen).await.unwrap().is_some());
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_embedded_store_deletes_the_archive_of_a_lapsed_claim() {
-        let (dir, kvs) = (tempfile::tempdir().unwrap(), Kvs::memory());
-        let schedule = BackupSchedule::to_command("cat").unwrap().staging_dir(dir.path());
-        let backups = Backups::new(kvs.clone(), None);
-        let runner = Runner { kvs, backups, schedule, chain: None, node: String::new() };
-        let mut timer = ClaimTimer::default();
-        let crashed = runner.claim(&mut timer).await.unwrap().unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let (runner, mut seen) = (embedded_runner(dir.path()), None);
+        let crashed = runner.claim(&mut seen).await.unwrap().unwrap();
         let staged = runner.staging_path(crashed.claim.id);
         std::fs::write(&staged, "").unwrap();
-        assert!(runner.claim(&mut timer).await.unwrap().is_none() && staged.exists());
+        assert!(runner.claim(&mut seen).await.unwrap().is_none() && staged.exists());
         sleep(CLAIM_TIMEOUT).await;
-        assert!(runner.claim(&mut timer).await.unwrap().is_some() && !staged.exists());
+        assert!(runner.claim(&mut seen).await.unwrap().is_some() && !staged.exists());
     }
 }

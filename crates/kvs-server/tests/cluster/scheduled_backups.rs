@@ -108,6 +108,18 @@ fn a_cluster_runs_each_backup_once_and_hides_its_state() {
 }
 
 #[test]
+fn a_node_whose_backup_fails_hands_the_schedule_over() {
+    let output = TempDir::new().unwrap();
+    // The command always fails on the node that runs it first.
+    let to = format!(
+        "pipe:cd '{}'; cat > last.zip; [ -e first ] || echo $PPID > first; [ $(cat first) != $PPID ]",
+        output.path().display()
+    );
+    let cluster = Cluster::start(3, &schedule(&to));
+    wait_for(&cluster[0], |status| status["last_good"].is_object());
+}
+
+#[test]
 fn a_cluster_that_restarts_empty_keeps_its_predecessors_backups() {
     let Some(s3) = SeaweedFs::start() else { return };
     let to = "s3://backups/kvs";

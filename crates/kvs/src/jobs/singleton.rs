@@ -31,8 +31,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(4);
 
 /// Why an attempt has failed.
 pub(crate) trait AttemptError: Display + Send {
-    /// Returns whether the attempt timed out, so that another node should try at once.
-    fn has_hung(&self) -> bool {
+    /// Returns whether another node should try at once, for example after a timeout.
+    fn hands_over(&self) -> bool {
         false
     }
 }
@@ -101,6 +101,16 @@ impl<S: Status> Singleton<S> {
         change(&mut self.state.lock().status)
     }
 
+    /// Returns whether this node is the active one, as an embedded store always is.
+    pub(crate) fn is_active(&self) -> bool {
+        self.kvs.node().is_none() || self.state.lock().is_active
+    }
+
+    /// Records that a node has worked on the task, as a heartbeat would.
+    pub(crate) fn record_heartbeat(&self) {
+        self.state.lock().heard = Instant::now();
+    }
+
     /// Returns how long no other node has been active.
     pub(crate) fn silence(&self) -> Duration {
         self.state.lock().heard.elapsed()
@@ -161,7 +171,7 @@ impl<S: Status> Singleton<S> {
         let mut failing_since = Instant::now();
         while is_wanted() {
             let Err(error) = attempt().await else { continue };
-            let has_hung = error.has_hung();
+            let hands_over = error.hands_over();
             let error = error.to_string();
             let before = self.update(|status| status.error().replace(error.clone()));
             if before.as_ref() != Some(&error) {
@@ -171,7 +181,7 @@ impl<S: Status> Singleton<S> {
                 failing_since = Instant::now();
             }
             sleep((failing_since.elapsed() / 4).clamp(PERIOD, PAUSE_MAX)).await;
-            if has_hung || failing_since.elapsed() >= FAILING_MAX {
+            if hands_over || failing_since.elapsed() >= FAILING_MAX {
                 return;
             }
         }

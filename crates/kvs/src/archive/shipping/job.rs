@@ -11,7 +11,7 @@ use super::error::{Result, ShippingError, refused};
 use crate::jobs::singleton::{AttemptError, Singleton, Status};
 
 impl AttemptError for ShippingError {
-    fn has_hung(&self) -> bool {
+    fn hands_over(&self) -> bool {
         matches!(self, Self::Storage { cause, .. } if cause.kind() == ErrorKind::TimedOut)
     }
 }
