@@ -41,6 +41,13 @@ pub(super) struct Extension {
     pub(super) unapplied: (u32, Seat),
 }
 
+impl State {
+    /// Returns whether the header has a league's options or history.
+    pub(super) fn needs_level_4(&self) -> bool {
+        !self.rules.league_options().is_default() || !self.tail.extension.head.extension.is_empty()
+    }
+}
+
 impl CollectionState for State {
     const TYPE: &'static str = super::TYPE;
     const TAG: u8 = 0x81;

@@ -21,6 +21,7 @@ mod counts;
 mod directories;
 #[cfg(feature = "search")]
 mod index_keys;
+mod level;
 mod live_rows;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod lock;
@@ -80,7 +81,7 @@ pub enum ArchiveError {
         /// The operating system's error.
         source: std::io::Error,
     },
-    /// The file is not an archive, is truncated or altered, or needs a newer release. Nothing was loaded.
+    /// The file is not an archive, is truncated or altered, or needs a newer release or feature level. Nothing was loaded.
     #[error("archive {} is refused: {problem}; nothing was loaded", path.display())]
     Refused {
         /// The archive's path.

@@ -11,6 +11,7 @@ use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{BoxStream, Database, Result, RowKind, RowRef, StoredRow};
 
+use super::level::NeededLevel;
 use super::live_rows::{LiveRows, is_header};
 use super::orphans::is_directory;
 use super::read::Visitor;
@@ -31,6 +32,7 @@ pub(super) struct Plan {
     pub(super) users: Option<Vec<u8>>,
     /// Whether the selected keys include the Redis settings.
     pub(super) has_redis_settings: bool,
+    pub(super) level: NeededLevel,
     #[cfg(feature = "search")]
     pub(super) index_keys: super::index_keys::IndexKeys,
     /// In a partial restore, the partitions of the selected files' chunks. A chunk doesn't name its file, and may come before it.
@@ -49,6 +51,7 @@ impl Plan {
             selection,
             users: None,
             has_redis_settings: false,
+            level: NeededLevel::default(),
             #[cfg(feature = "search")]
             index_keys: Default::default(),
             chunks: BTreeSet::new(),
@@ -119,6 +122,7 @@ impl Visitor for Plan {
             RowKind::Entity if self.selection.has_entity(name) => {
                 #[cfg(feature = "search")]
                 self.index_keys.add(name, clustering);
+                self.level.add(name, clustering, value);
                 if clustering.is_empty() {
                     self.databases.insert(Database::of(name));
                     self.has_redis_settings |= name == crate::internal::RedisSettings::NAME;

@@ -65,8 +65,7 @@ impl Kvs {
     ///
     /// A loaded record replaces the record with the same key, and a loaded entity replaces the whole entity with the
     /// same name. Everything else stays. Data that has expired since the backup is skipped, and the chunks of files in
-    /// replaced directories are deleted at the end. A store that has users keeps them, and one without any gets the
-    /// archive's.
+    /// replaced directories are deleted at the end. Only a store that has never had users gets the archive's.
     ///
     /// The archive is verified in full before the first row is written. If a write fails after that, load the archive
     /// again. Don't run commands on the affected entities during the load.
@@ -85,8 +84,8 @@ impl Kvs {
     /// Like [`load`](Self::load), but can restore a part of the archive, and can replace the existing data.
     ///
     /// A [name](RestoreOptions::name) or [prefix](RestoreOptions::prefix) applies to the [database](Self::database) of this
-    /// handle. A directory is restored with its files, and the search index `x` has the name `search/x`. A replacing restore of
-    /// the whole archive also [replaces the users](RestoreOptions::replace_users).
+    /// handle. A directory is restored with its files, and the search index `x` has the name `search/x`. The store keeps its
+    /// users, unless you [replace them](RestoreOptions::replace_users).
     ///
     /// With [`replace`](RestoreOptions::replace), the selected keys are deleted first. A cluster then refuses all other writes
     /// until the restore has finished. From feature level 5 on, it also refuses reads of the selected keys.
@@ -137,8 +136,8 @@ impl Kvs {
     /// # let (kvs, path) = (Kvs::memory(), temp.path().join("backup.zip"));
     /// # kvs.register::<u8>(kvs::internal::USERS).set(&1).await?;
     /// kvs.save(&path, |_| {}).await?;
-    /// let data_only = RestoreOptions::default().replace(true).replace_users(false);
-    /// let report = kvs.restore_with_report(&path, &data_only, |_| {}).await?;
+    /// let options = RestoreOptions::default().replace(true);
+    /// let report = kvs.restore_with_report(&path, &options, |_| {}).await?;
     /// assert_eq!(report.users, Some(RestoredUsers::Kept));
     /// assert_eq!(report.retry_warning, None);
     /// # Ok::<(), kvs::Error>(()) }).unwrap();
@@ -162,6 +161,7 @@ impl Kvs {
             let (path, what) = (path.to_owned(), plan.selection.to_string());
             return Err(ArchiveError::NotFound { path, what }.into());
         }
+        store.check_level(path, &plan).await?;
         #[cfg(feature = "search")]
         if !options.replace {
             store.drop_displaced_indexes(path, &plan).await?;

@@ -40,6 +40,7 @@ fn boards_work_in_a_mixed_ring_and_gain_features_with_the_level() {
         assert_transaction_applies_once(caller);
         assert_ports_advise_the_upgrade(caller);
     }
+    assert_level_4_archive_is_refused(&cluster);
     let refusal = "n2 runs a release that only supports feature level 3";
     assert_fails(&cluster[0].output(&["ring", "upgrade"]), refusal);
 
@@ -210,6 +211,15 @@ fn assert_ports_advise_the_upgrade(caller: Caller<'_>) {
     }
     let refusal = caller.try_http("PUT /v1/boards/xp/members/bob/tier", "", r#"{"tier":3}"#);
     assert_contains(&refusal, &[ADVICE]);
+}
+
+fn assert_level_4_archive_is_refused(cluster: &Cluster) {
+    let (source, archive) = (Node::started(&["--buckets", "8"]), cluster.file("strict.zip"));
+    Caller { node: &source, database: 1 }.redis(
+        "BOARD.DECLARE strict COLUMNS xp PERIODS season COHORT 3 TIERS 2 PROMOTE 1 RELEGATEINACTIVE YES",
+    );
+    source.run(&["dump", "save", &archive]);
+    assert_fails(&cluster[0].output(&["dump", "load", &archive]), ADVICE);
 }
 
 fn assert_level_4_works(caller: Caller<'_>) {

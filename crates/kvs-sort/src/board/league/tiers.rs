@@ -12,7 +12,7 @@ use crate::board::state::{Board, Summary};
 use crate::board::{BoardRefusal, ENTRIES_MAX, Movement};
 
 /// The byte before the member in a tier row's key. It follows all kinds of periods.
-const TIERS: u8 = 0x10;
+pub(super) const TIERS: u8 = 0x10;
 
 /// A member without such a row is in tier 1.
 #[derive(Clone, Copy, Serialize, Deserialize)]

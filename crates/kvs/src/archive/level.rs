@@ -1,0 +1,111 @@
+//! Refuses to restore data that the ring's feature level doesn't allow.
+//!
+//! The data decides, so an archive of a newer ring loads unless it uses a newer format. A ring below level 5 skips the stored replies.
+
+use std::path::Path;
+
+use kvs_core::Database;
+use kvs_sort::internal::{Level4Rows, is_level_5_table};
+
+use super::ArchiveError;
+use super::plan::Plan;
+use crate::error::Result;
+use crate::kvs::{Kvs, Mode};
+
+/// The feature level that the entities of an archive need.
+#[derive(Default)]
+pub(super) struct NeededLevel {
+    /// The highest level above 3, and the stored name of the first entity that needs it.
+    highest: Option<(u64, Vec<u8>)>,
+    leagues: Level4Rows,
+}
+
+impl NeededLevel {
+    /// Adds the next row of the entity `name`.
+    pub(super) fn add(&mut self, name: &[u8], clustering: &[u8], value: &[u8]) {
+        let level = if self.leagues.includes(clustering, value) {
+            4
+        } else if clustering.is_empty() && is_level_5_table(value) {
+            5
+        } else {
+            return;
+        };
+        if self.highest.as_ref().is_none_or(|(highest, _)| *highest < level) {
+            self.highest = Some((level, name.to_vec()));
+        }
+    }
+}
+
+impl Kvs {
+    /// Fails if a node of the ring may be unable to read the selected keys.
+    #[kvs_macros::boxed]
+    pub(super) async fn check_level(&self, path: &Path, plan: &Plan) -> Result<()> {
+        let Some((needed, stored)) = &plan.level.highest else { return Ok(()) };
+        let has_level = match &self.mode {
+            Mode::Embedded { .. } => true,
+            #[cfg(feature = "cluster")]
+            Mode::Cluster { node, .. } => {
+                use crate::cluster::Level;
+                node.has_level(if *needed == 4 { Level::V4 } else { Level::V5 })
+            }
+            #[cfg(feature = "client")]
+            Mode::Client(servers) => match servers.ring_status().await {
+                // The server of an embedded store reports no level.
+                Ok(status) => serde_json::from_str::<serde_json::Value>(&status)
+                    .ok()
+                    .and_then(|status| status.get("level")?.as_u64())
+                    .is_none_or(|level| level >= *needed),
+                Err(error) if error.is_retryable() => return Err(error.into()),
+                // A user who may not read the status can still restore.
+                Err(_) => true,
+            },
+        };
+        if has_level {
+            return Ok(());
+        }
+        let (database, name) = Database::split(stored);
+        let problem = format!(
+            "the key {:?} in database {database} needs feature level {needed}; run `kvs ring upgrade` first",
+            String::from_utf8_lossy(name)
+        );
+        Err(ArchiveError::Refused { path: path.to_owned(), problem }.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_sort::board::{Cycle, League, Rules};
+
+    use super::*;
+    use crate::archive::read::ArchiveReader;
+    use crate::archive::selection::{Keys, Selection};
+
+    #[tokio::test]
+    async fn only_keys_in_newer_formats_need_a_level() {
+        let directory = tempfile::tempdir().unwrap();
+        let (kvs, path) = (Kvs::memory(), directory.path().join("zip"));
+        let rules =
+            Rules::default().periods([Cycle::Season]).league(League::new(3).tiers(3).promote(1));
+        let strict = rules.clone().relegate_inactive(true);
+        for (name, rules) in [("plain", &rules), ("placed", &rules), ("strict", &strict)] {
+            kvs.board::<u64, i64>(name, rules).await.unwrap().set(&1, 1).await.unwrap();
+        }
+        kvs.existing_board::<u64, i64>("placed").set_tier(&1, 2).await.unwrap();
+        let indexes = crate::Indexes::new().on(["goals"]);
+        kvs.table::<u8, serde_json::Value>("indexed", &indexes).await.unwrap();
+        kvs.table::<u8, serde_json::Value>("table", &crate::Indexes::new()).await.unwrap();
+        kvs.save(&path, |_| {}).await.unwrap();
+        for (name, level) in [
+            ("plain", None),
+            ("placed", Some(4)),
+            ("strict", Some(4)),
+            ("table", None),
+            ("indexed", Some(5)),
+        ] {
+            let selection = Selection { database: Database::ZERO, keys: Keys::Name(name.into()) };
+            let plan = Plan::new(selection, kvs.env.clock.clone());
+            let (_, plan) = ArchiveReader::open(&path, plan).await.unwrap();
+            assert_eq!(plan.level.highest.map(|(level, _)| level), level, "{name}");
+        }
+    }
+}
