@@ -38,8 +38,8 @@ struct StartRequest {
     /// `name` or `prefix` selects. The cluster is read-only during such a load.
     #[serde(default)]
     replace: bool,
-    /// Whether a load replaces the cluster's users with the archive's. By default, a load of the whole archive does so with
-    /// `replace`, or if the cluster has no users.
+    /// Whether a load replaces the cluster's users with the archive's. By default, only a load of the whole archive does so,
+    /// in a cluster that has never had users.
     replace_users: Option<bool>,
     /// The only key that a load restores.
     name: Option<String>,

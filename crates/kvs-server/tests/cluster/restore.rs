@@ -127,21 +127,22 @@ fn a_restore_says_whether_it_kept_the_users() {
     send("ACL DELUSER former\r\nACL SETUSER newer on >fresh ~* +@all");
 
     assert!(load(&[]).contains("users: kept"));
-    let replace = ["--replace", "--delete-current-data", "--keep-users", "--json"];
+    let replace = ["--replace", "--delete-current-data", "--json"];
     assert!(load(&replace).contains(r#""users":"kept""#));
     assert!(logs_in("newer fresh") && !logs_in("former leaked"));
-    assert_fails(&cluster.output(&["dump", "load", &file, "--replace"]), "--keep-users");
+    assert_fails(&cluster.output(&["dump", "load", &file, "--replace"]), "--replace-users");
 
     assert!(load(&["--replace-users"]).contains("users: replaced"));
     assert!(logs_in("former leaked"));
     assert!(!logs_in("newer fresh"));
 
-    send("ACL DELUSER former");
-    assert!(load(&[]).contains("users: loaded"));
-    assert!(logs_in("former leaked"));
+    assert!(load(&["--replace-users", "--json"]).contains(r#""warning":"#));
 
-    assert!(!load(&[]).contains("warning"));
-    assert!(load(&["--replace", "--delete-current-data", "--json"]).contains(r#""warning":"#));
+    // Removing the last user revokes its password too.
     send("ACL DELUSER former");
-    assert!(load(&[]).contains("revoke them again"));
+    let output = load(&[]);
+    assert!(output.contains("users: kept") && !output.contains("warning"), "{output}");
+    assert!(!logs_in("former leaked"));
+    let output = load(&["--replace-users"]);
+    assert!(output.contains("users: loaded") && output.contains("revoke them again"));
 }

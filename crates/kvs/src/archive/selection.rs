@@ -34,9 +34,8 @@ impl RestoreOptions {
 
     /// Sets whether the archive's users replace those of the store. That brings back removed users and old passwords.
     ///
-    /// Without this option, they do so in a full restore with [`replace`](Self::replace). Any other full restore loads them only
-    /// into a store without users, and a partial restore never does. [`Kvs::restore_with_report`](crate::Kvs::restore_with_report)
-    /// has an example.
+    /// Without this option, only a full restore loads them, and only into a store that has never had users.
+    /// [`Kvs::restore_with_report`](crate::Kvs::restore_with_report) has an example.
     #[must_use]
     pub fn replace_users(self, replace_users: bool) -> Self {
         Self { replace_users: Some(replace_users), ..self }

@@ -1,4 +1,7 @@
 //! Decides whether a restore loads the archive's users, and loads them.
+//!
+//! A store doesn't record which passwords it has revoked. So once it has stored users, even if it has removed them all again,
+//! only an explicit option replaces them.
 
 use kvs_collections::register::RegisterCommand;
 use kvs_core::Result;
@@ -45,7 +48,8 @@ impl RestoredUsers {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum LoadUsers {
     Never,
-    IfNone,
+    /// Only if the store has never had users.
+    IfNew,
     Always,
 }
 
@@ -53,8 +57,7 @@ impl LoadUsers {
     pub(super) fn of(options: &RestoreOptions) -> Self {
         match (options.replace_users, &options.keys) {
             (Some(true), _) => Self::Always,
-            (None, Keys::All) if options.replace => Self::Always,
-            (None, Keys::All) => Self::IfNone,
+            (None, Keys::All) => Self::IfNew,
             _ => Self::Never,
         }
     }
@@ -83,14 +86,13 @@ impl Kvs {
         }
         let (register, list) = (self.entities().all_databases().register::<Raw>(USERS), Raw(list));
         let current = register.get().await?;
-        let has_users = current.as_ref().is_some_and(|Raw(current)| has_users(current));
         if when == LoadUsers::Always {
             register.set(&list).await?;
-            return Ok(if has_users { RestoredUsers::Replaced } else { RestoredUsers::Loaded });
+            let had_users = current.is_some_and(|Raw(current)| has_users(&current));
+            return Ok(if had_users { RestoredUsers::Replaced } else { RestoredUsers::Loaded });
         }
         // An admin may be adding the first user concurrently.
-        let is_loaded =
-            !has_users && register.compare_and_set(current.as_ref(), Some(&list)).await?;
+        let is_loaded = current.is_none() && register.compare_and_set(None, Some(&list)).await?;
         Ok(if is_loaded { RestoredUsers::Loaded } else { RestoredUsers::Kept })
     }
 }

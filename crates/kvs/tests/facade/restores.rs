@@ -160,11 +160,14 @@ async fn users_are_kept_unless_there_are_none_or_the_options_replace_them() {
     for (current, options, expected) in [
         (Some(&new), merge(), Kept),
         (Some(&new), merge().replace_users(true), Replaced),
-        (Some(&new), merge().replace(true), Replaced),
+        (Some(&new), merge().replace(true), Kept),
+        (Some(&new), merge().replace(true).replace_users(true), Replaced),
         (Some(&new), merge().replace(true).replace_users(false), Kept),
         (Some(&new), merge().name("a").replace(true), Kept),
         (Some(&new), merge().name("a").replace_users(true), Replaced),
-        (Some(&none), merge(), Loaded),
+        (Some(&none), merge(), Kept),
+        (Some(&none), merge().replace_users(true), Loaded),
+        (None, merge().replace(true), Loaded),
         (None, merge(), Loaded),
         (None, merge().replace_users(false), Kept),
         (None, merge().name("a"), Kept),
@@ -181,7 +184,8 @@ async fn users_are_kept_unless_there_are_none_or_the_options_replace_them() {
     users.set(&none).await.unwrap();
     kvs.save(&path, |_| {}).await.unwrap();
     users.set(&new).await.unwrap();
-    let report = kvs.restore_with_report(&path, &merge().replace(true), |_| {}).await.unwrap();
+    let options = merge().replace(true).replace_users(true);
+    let report = kvs.restore_with_report(&path, &options, |_| {}).await.unwrap();
     assert_eq!((report.users, users.get().await.unwrap()), (None, Some(new)));
 }
 
@@ -324,7 +328,7 @@ mod cluster {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn only_a_full_restore_of_an_archive_with_users_changes_them() {
+    async fn only_a_restore_that_is_asked_to_replace_the_users_changes_them() {
         let directory = tempfile::tempdir().unwrap();
         let kvs = start_node(directory.path()).await;
         let [without, with] = ["without", "with"].map(|name| directory.path().join(name));
@@ -339,6 +343,8 @@ mod cluster {
         users.set(&2).await.unwrap();
 
         last.restore(&with, &replace.clone().prefix(""), |_| {}).await.unwrap();
+        kvs.restore(&with, &replace, |_| {}).await.unwrap();
+        let replace = replace.replace_users(true);
         kvs.restore(&without, &replace, |_| {}).await.unwrap();
         assert_eq!(users.get().await.unwrap(), Some(2));
         kvs.restore(&with, &replace, |_| {}).await.unwrap();

@@ -173,13 +173,11 @@ pub(super) fn needs_confirmation(
             " The cluster refuses writes until the restore has finished, and may refuse reads of that data."
         }
     };
-    let replaces_users = args.replace_users || !(args.keep_users || args.is_partial());
-    let users = match (replaces_users, has_users) {
-        (true, Some(true)) => {
-            " The backup's users and passwords replace the current ones, unless you use --keep-users."
-        }
-        (true, None) => {
-            " If the backup has users, they replace the current ones, unless you use --keep-users."
+    let users = match (args.replace_users, has_users) {
+        (true, Some(true)) => " The backup's users and passwords replace the current ones.",
+        (true, None) => " If the backup has users, they replace the current ones.",
+        (false, Some(true) | None) if !args.keep_users && !args.is_partial() => {
+            " The current users and passwords stay, unless you use --replace-users."
         }
         _ => "",
     };
