@@ -1,5 +1,6 @@
 //! Reads and writes the records of a table, with keys and values converted to the types of its columns.
 
+use axum::http::StatusCode;
 use kvs::{Columns, DbaError, JsonRecord, Outcome, Table, TableError};
 use kvs_frontend::parse::json::value;
 use kvs_transfer::columns::{list_warning, query};
@@ -44,9 +45,11 @@ pub(super) async fn write(
     let info = table.info().await?;
     let columns = columns(table).await?;
     let text = query::record(&columns, json).map_err(ApiError::bad_request)?;
-    let warning = list_warning::for_record(&info, &columns, &text);
+    let warning = list_warning::for_record(table, &info, &columns, &text).await;
     let record = JsonRecord { version: info.newest_version(), text };
-    let added = put(table, &query::key(&columns, key, value), &record).await?;
+    let written = query::key(&columns, key, value);
+    let key = query::canonical_key(table, &columns, &written).await?;
+    let added = put(table, &key, &written, &record).await?;
     Ok(AddedRecord { added, warning })
 }
 
@@ -54,9 +57,16 @@ pub(super) async fn write(
 async fn put(
     table: &Table<Value, JsonRecord>,
     key: &Value,
+    written_key: &Value,
     record: &JsonRecord,
 ) -> ApiResult<bool> {
-    match table.put(key, record).await {
+    let mut result = table.put(key, record).await;
+    // An attempt below feature level 5 used the key as it was written.
+    if key != written_key && matches!(result, Err(TableError::Dba(DbaError::CommandReused { .. })))
+    {
+        result = table.put(written_key, record).await;
+    }
+    match result {
         Err(reused @ TableError::Dba(DbaError::CommandReused { .. })) => {
             replay(table, key, record).await?.ok_or_else(|| reused.into())
         }
@@ -64,7 +74,8 @@ async fn put(
     }
 }
 
-/// Returns the result of the idempotency key's first request, if that wrote the stored record and `record` means the same.
+/// Returns the result of the idempotency key's first request if that meant the same as `record`, or `None` if it didn't.
+/// Only the stored record can show that, so this fails if it isn't the one that the first request wrote.
 ///
 /// # Errors
 /// Every error has an unknown outcome, because the first request may have been this write.
@@ -79,13 +90,18 @@ async fn replay(
         );
         ApiError::from_outcome(&problem, Outcome::Unknown, error.is_retryable())
     };
-    let stored = table.get(key).await.map_err(unknown)?;
-    let Some(stored) = stored.filter(|it| is_same_json(&it.text, &record.text)) else {
-        return Ok(None);
+    let undecided = || {
+        let problem = "the Idempotency-Key was already used for a different request, or for this record in another JSON \
+                       spelling; this attempt changed nothing. Read the record, and use a new key";
+        ApiError::from_outcome(&problem, Outcome::Unknown, false)
+            .with_status(StatusCode::UNPROCESSABLE_ENTITY)
     };
+    let stored = table.get(key).await.map_err(unknown)?.ok_or_else(undecided)?;
+    // The key is taken, so this writes nothing.
     match table.put(key, &stored).await {
-        Err(TableError::Dba(DbaError::CommandReused { .. })) => Ok(None),
-        result => result.map(Some).map_err(unknown),
+        Ok(added) => Ok(is_same_json(&stored.text, &record.text).then_some(added)),
+        Err(TableError::Dba(DbaError::CommandReused { .. })) => Err(undecided()),
+        Err(error) => Err(unknown(error)),
     }
 }
 

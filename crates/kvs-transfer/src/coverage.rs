@@ -29,7 +29,7 @@ enum Needs {
 }
 
 impl Indexed {
-    /// Describes a table's index, which covers lists only if the table is typed.
+    /// Describes a table's index. An outdated index covers lists only if the table is typed.
     pub fn of_table(fields: &[String], covers_lists: bool) -> Self {
         let name = format!("the index on {}", fields.join(","));
         let fields = fields.iter().map(|field| (field.clone(), Needs::Value)).collect();

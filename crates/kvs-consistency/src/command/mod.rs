@@ -110,7 +110,7 @@ impl Command {
     }
 
     /// Returns the feature level that the command needs.
-    fn since(&self) -> Since {
+    pub(crate) fn since(&self) -> Since {
         match self {
             Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
             Self::Replies(_) => Since::Level5,

@@ -33,7 +33,11 @@ impl Command {
         matches!(
             self.untyped(),
             Self::Board(BoardCommand::Declare { .. })
-                | Self::Table(TableCommand::Declare { .. } | TableCommand::DeclareColumns { .. })
+                | Self::Table(
+                    TableCommand::Declare { .. }
+                        | TableCommand::DeclareExact { .. }
+                        | TableCommand::DeclareColumns { .. }
+                )
         )
     }
 

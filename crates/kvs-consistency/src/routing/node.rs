@@ -115,6 +115,10 @@ impl NodeEntities {
         if !query.is_query() || !query.is_rows_only() || is_behind() {
             return Ok(None);
         }
+        // The owner refuses it. A reply would tell the caller that every node knows the query.
+        if query.since() >= Since::Level5 && query.check_level(&*self.store, name).is_err() {
+            return Ok(None);
+        }
         if query.is_header_only() {
             let header = match self.store.try_header(name, options) {
                 None => self.store.snapshots().header(name, options).await?,

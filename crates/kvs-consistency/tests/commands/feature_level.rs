@@ -11,6 +11,8 @@ use kvs_core::entity::{Begun, LocalEntities, Turn};
 use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Dba, EntityStore, IdempotencyKey, Result, RowKind, Store};
 use kvs_sort::board::{Alteration, Cycle, League, Rules};
+use kvs_sort::table::{Column, ColumnType, Indexes};
+use serde_json::{Value, json};
 
 use crate::commands::Owner;
 
@@ -95,5 +97,23 @@ async fn a_league_works_at_level_3_without_the_newer_calls() {
         let board = kvs.existing_board::<String, i64>("b").with(keyed.clone());
         let reply = board.best("ann", 2).data("second").await.unwrap();
         assert_eq!((reply.is_changed, reply.rank_before, reply.displaced), (true, Some(1), None));
+    }
+}
+
+#[tokio::test]
+async fn a_table_keeps_the_older_formats_at_level_4() {
+    let levels = at_levels([Since::Level4, Since::Level5]);
+    for (kvs, (name, key, outdated)) in
+        levels.iter().zip([("a", json!("7"), 1), ("b", json!(7), 0)])
+    {
+        let indexes = Indexes::new().key(["id"]).on(["n"]);
+        let table = kvs.table::<Value, Value>(name, &indexes).await.unwrap();
+        let types = [("id".to_owned(), Column::declared(ColumnType::Integer))].into();
+        table.declare_columns(&types).await.unwrap();
+        assert_eq!(table.outdated_indexes().await.unwrap().len(), outdated);
+        assert_eq!(table.canonical_key(&json!("7")).await.unwrap(), key);
+        table.put(&key, &json!({ "n": 1e30 })).await.unwrap();
+        let query = || table.find(["n"]).equal(10_u128.pow(30));
+        assert_eq!((query().await.unwrap().len(), query().page().await.unwrap().0.len()), (1, 1));
     }
 }

@@ -3,27 +3,41 @@
 use super::*;
 
 #[tokio::test]
-async fn long_integers_are_listed_exactly_and_get_a_warning_in_queries() {
+async fn long_integers_are_listed_and_queried_exactly() {
     let (_directory, at) = node().await;
-    expect(&at, ("put", "/v1/tables/t", "", r#"{"indexes":[["gold"]]}"#), 204, "").await;
+    expect(&at, ("put", "/v1/tables/t", "", r#"{"unique":[["gold"]]}"#), 204, "").await;
     let long = |last: u32| format!("10000000000000000000{last}");
-    for (key, gold) in (1..).zip([long(1), long(2), long(3), format!("\"{}\"", long(2))]) {
+    for (key, gold) in (1..).zip([long(3), long(2), long(1), format!("\"{}\"", long(2))]) {
         let record = format!(r#"{{"gold":{gold}}}"#);
         expect(&at, ("put", &format!("/v1/tables/t/records/{key}"), "", &record), 201, "").await;
         expect(&at, ("get", "/v1/tables/t/records", "", ""), 200, &record).await;
     }
-    let two = long(2);
-    for (query, count, is_warned) in [
-        (format!("equal={two}"), 1, true),
-        (format!("from={two}"), 1, true),
-        (format!("equal=%22{two}%22"), 1, false),
-        (format!("equal={two}e0"), 3, false),
+    let (two, three) = (long(2), long(3));
+    for (query, expected, is_warned) in [
+        (format!("equal={two}"), json!([2, 4]), false),
+        (format!("equal=%22{two}%22"), json!([4]), false),
+        (format!("from={two}"), json!([2, 1, 4]), true),
+        (format!("from={three}"), json!([1]), false),
+        (format!("from=5&to={two}"), json!([3, 2]), false),
+        ("equal=1e20".to_owned(), json!([]), false),
     ] {
-        let url = format!("/v1/tables/t/records?by=gold&{query}");
-        let (_, page) = ask_json(&at, "get", &url, "").await;
-        let found = (page["records"].as_array().unwrap().len(), page["warning"].is_string());
-        assert_eq!(found, (count, is_warned), "{query}");
+        assert_eq!(keys(&at, &format!("by=gold&{query}")).await, expected, "{query}");
+        let (_, page) =
+            ask_json(&at, "get", &format!("/v1/tables/t/records?by=gold&{query}"), "").await;
+        assert_eq!(page["warning"].is_string(), is_warned, "{query}");
     }
+}
+
+#[tokio::test]
+async fn converting_a_record_keeps_its_long_integers() {
+    let (_directory, at) = node().await;
+    let columns = r#"{"columns":{"code":"string","gold":"integer","id":"integer"}}"#;
+    expect(&at, ("put", "/v1/tables/t", "", columns), 204, "").await;
+    let with_long = |text: &str| text.replace('#', "100000000000000000001");
+    let record = with_long(r##"{"code":#,"gold":#,"id":"7","more":[#,"#"]}"##);
+    expect(&at, ("put", "/v1/tables/t/records/7", "", &record), 201, "").await;
+    let stored = with_long(r##"{"code":"#","gold":#,"id":7,"more":[#,"#"]}"##);
+    expect(&at, ("get", "/v1/tables/t/records/7", "", ""), 200, &stored).await;
 }
 
 #[tokio::test]
@@ -88,34 +102,22 @@ async fn an_integer_key_can_be_written_as_a_string() {
     ] {
         expect(&at, (method, &format!("/v1/tables/t{path}"), headers, body), status, part).await;
     }
-    // A node of 0.1.2 finds a record only under the key that its creator wrote.
-    assert_eq!(keys(&at, "limit=9").await, json!([9, "7"]));
-    assert_eq!(keys(&at, "equal=7").await, json!(["7"]));
+    assert_eq!(keys(&at, "limit=9").await, json!([7, 9]));
+    assert_eq!(keys(&at, "from=1&to=8").await, json!([7]));
     assert_eq!(keys(&at, "equal=%229%22").await, json!([9]));
 }
 
 #[tokio::test]
-async fn a_list_that_an_index_skips_gets_a_warning() {
+async fn an_untyped_table_indexes_lists_of_any_length() {
     let (_directory, at) = node().await;
-    for (name, columns, teams, is_warned) in [
-        ("list", json!({}), json!([{ "id": 1 }]), true),
-        ("long", json!({}), (0..300).map(|id| json!({ "id": id })).collect(), true),
-        ("object", json!({}), json!({ "id": 1, "tags": [1] }), false),
-        ("typed", json!({ "id": "integer" }), json!([{ "id": 1 }]), false),
-    ] {
-        let url = format!("/v1/tables/{name}");
-        let declaration = json!({ "indexes": [["teams.id"]], "columns": columns }).to_string();
-        expect(&at, ("put", &url, "", &declaration), 204, "").await;
-        for (method, path, body, expected) in [
-            ("put", "records/1", json!({ "teams": teams }).to_string(), 201),
-            ("get", "records?by=teams.id&equal=2", String::new(), 200),
-        ] {
-            let (status, reply) = ask_json(&at, method, &format!("{url}/{path}"), &body).await;
-            assert_eq!(
-                (status, reply["warning"].is_string()),
-                (expected, is_warned),
-                "{name}: {reply}"
-            );
-        }
+    expect(&at, ("put", "/v1/tables/t", "", r#"{"indexes":[["teams.id"]]}"#), 204, "").await;
+    for (key, teams) in [(1, 3), (2, 300), (3, 2)] {
+        let teams: Vec<_> = (0..teams).map(|id| json!({ "id": id })).collect();
+        let (url, body) = (format!("/v1/tables/t/records/{key}"), json!({ "teams": teams }));
+        assert_eq!(
+            ask_json(&at, "put", &url, &body.to_string()).await,
+            (201, json!({ "added": true }))
+        );
     }
+    assert_eq!(keys(&at, "by=teams.id&equal=2").await, json!([1, 2]));
 }

@@ -1,8 +1,8 @@
 //! Tables of JSON records: `TABLE.*`.
 //!
 //! Keys and query values are parsed as JSON if possible (`7`, `["Arsenal",7]`), and are strings otherwise. A string
-//! that looks like JSON needs quotes, as in `"7"`. Integers that don't fit in 64 bits are strings. In a column with a
-//! type, they are converted to that type instead.
+//! that looks like JSON needs quotes, as in `"7"`. An integer beyond 64 bits is a string as a key, and matches the number or the
+//! string in an index. In a column with a type, keys and values are converted to that type instead.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +74,8 @@ async fn put(call: &mut Call, request: Request) -> CommandResult {
     while let Some(key) = arguments.next() {
         let record = arguments.next().ok_or_else(|| ErrorReply::arity("table.put"))?;
         let text = query::record(&columns, text(record, "a record")?).map_err(invalid)?;
-        records.push((record_key(&columns, key)?, JsonRecord { version, text }));
+        let key = query::canonical_key(&table, &columns, &record_key(&columns, key)?).await?;
+        records.push((key, JsonRecord { version, text }));
     }
     let added = table.put_all(&records).await?;
     call.reply.count(added);

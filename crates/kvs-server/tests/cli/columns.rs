@@ -188,12 +188,12 @@ fn imports_match_integer_keys_that_are_stored_as_strings() {
 }
 
 #[test]
-fn an_untyped_table_reports_the_lists_that_it_skips() {
+fn an_untyped_table_indexes_lists() {
     let (store, node) = Node::with_client();
     store.kvs("table create t --key id").done();
     node.redis(r#"TABLE.PUT t 1 '{"teams":[{"id":1}]}'"#);
     store.write("more.json", r#"[{"id":2,"teams":[{"id":1}]}]"#);
-    for command in ["index t teams.id", "put t more.json", "query t teams.id=1"] {
-        store.kvs(&format!("table {command}")).noted("teams.id is inside a list");
-    }
+    store.kvs("table index t teams.id").done();
+    assert!(!store.kvs("table put t more.json").err.contains("left out"));
+    assert_eq!(keys(&store, "t teams.id=1"), json!([1, 2]));
 }

@@ -2,7 +2,8 @@
 //!
 //! Other tables keep both keys apart. Their users may convert a record by putting `7` and deleting `"7"`.
 //!
-//! A new record is stored under the key as it was written, because an owner of release 0.1.2 looks only there. If a table
+//! A new record is stored under the key as it was written, because an owner of release 0.1.2 looks only there, and a Rust program
+//! decodes it as its own key type. At feature level 5, front ends write the [canonical key](State::canonical_key). If a table
 //! already has both records, each key names its own.
 
 use kvs_core::Result;
@@ -30,6 +31,17 @@ impl State {
             }
             _ => None,
         }
+    }
+
+    /// Returns the number that `key` spells, if both name the same record. Otherwise returns `key`.
+    pub(super) async fn canonical_key(&self, rows: &Rows, key: TableKey) -> Result<TableKey> {
+        // Numbers sort before strings.
+        let Some(number) = self.alias(key.bytes()).filter(|alias| *alias < key) else {
+            return Ok(key);
+        };
+        let is_pair = rows.get(self.record(key.bytes())).await?.is_some()
+            && rows.get(self.record(number.bytes())).await?.is_some();
+        Ok(if is_pair { key } else { number })
     }
 
     /// Returns the stored key and the bytes of the record that `key` names.

@@ -10,10 +10,11 @@ use kvs_core::codec::JsonRecord;
 use kvs_core::{Batch, Result, Scan, Value as _};
 use serde::{Deserialize, Serialize};
 
-use super::index::terms;
 use super::key::TableKey;
+use super::overflow::Overflow;
+use super::record::Object;
 use super::state::{Stage, State};
-use super::write::{PendingWrite, object};
+use super::write::PendingWrite;
 use super::{Table, TableError};
 use crate::generation::{Cleaned, cleanup_rows};
 use kvs_core::entity::within;
@@ -102,41 +103,65 @@ impl Table {
 impl PendingWrite {
     /// Adds a page of records after the key `after` to the index at position `at`. Returns the new progress, or the
     /// reason why a record can't be indexed.
-    async fn build(&self, at: usize, after: Vec<u8>) -> Result<Result<Stage, String>, TableError> {
-        let Some(index) = self.state.indexes.get(at) else { return Ok(Ok(Stage::Ready)) };
+    async fn build(
+        &mut self,
+        at: usize,
+        after: Vec<u8>,
+    ) -> Result<Result<Stage, String>, TableError> {
+        let Some(index) = self.state.indexes.get(at).cloned() else { return Ok(Ok(Stage::Ready)) };
+        let duplicate = |one: &TableKey, other: &TableKey| {
+            format!("the records {one} and {other} have the same indexed values")
+        };
         let prefix = self.state.records();
         let range = within(&prefix, (Bound::Excluded(after), Bound::Unbounded));
         let page = self.rows.scan(&Scan::range(range).limit(BUILD_RECORDS)).await?;
-        let (mut last, mut written) = (Vec::new(), 0);
+        let (mut keys, mut written) = (Vec::new(), 0);
         for row in page.rows() {
             // A record with lists has many index rows.
             if written >= BUILD_RECORDS {
-                return Ok(Ok(Stage::Building { after: last }));
+                break;
             }
             let key = TableKey::from(row.clustering.get(prefix.len()..).unwrap_or_default());
-            let record = object(&JsonRecord::from_bytes(row.value)?.text);
-            let terms = |record| terms(&record, &index.on.fields, key.bytes(), self.state.is_typed);
-            let terms = match record.and_then(terms) {
-                Ok(terms) => terms,
+            let record = JsonRecord::from_bytes(row.value)?;
+            let terms = Object::parse(&record.text)
+                .and_then(|record| self.state.index_rows(&index, &record, key.bytes()));
+            let mut batch = Batch::new();
+            match terms {
                 Err(problem) => return Ok(Err(format!("record {key}: {problem}"))),
-            };
-            for term in terms {
-                if index.on.is_unique
-                    && let Some(other) = self.other(index.number, &term, &key).await?
-                {
-                    let problem =
-                        format!("the records {other} and {key} have the same indexed values");
-                    return Ok(Err(problem));
+                Ok(None) => {
+                    batch = batch.put(self.state.add_overflow_row(index.number, key.bytes()), [])
                 }
-                let row = self.state.term(index.number, &term, key.bytes());
-                self.rows.write(Batch::new().put(row, [])).await?;
-                written += 1;
+                Ok(Some(terms)) => {
+                    // A large write during the build may have listed the record.
+                    if let Some(row) = self.state.overflow_row(index.number, key.bytes()) {
+                        batch = batch.delete(row);
+                    }
+                    for term in terms {
+                        if index.on.is_unique
+                            && let Some(other) = self.other(index.number, &term, &key).await?
+                        {
+                            return Ok(Err(duplicate(&other, &key)));
+                        }
+                        batch = batch.put(self.state.term(index.number, &term, key.bytes()), []);
+                        written += 1;
+                    }
+                }
             }
-            last = key.bytes().to_vec();
+            if !batch.is_empty() {
+                self.rows.write(batch).await?;
+            }
+            keys.push(key);
         }
-        Ok(Ok(match page.resume {
-            Some(_) => Stage::Building { after: last },
-            None => Stage::Ready,
-        }))
+        if index.on.is_unique
+            && let Some(overflow) = Overflow::of(&self.rows, &self.state, &index)
+            && let Some([key, other]) = overflow.duplicate(&keys).await?
+        {
+            return Ok(Err(duplicate(&other, &key)));
+        }
+        if page.resume.is_none() && keys.len() == page.len() {
+            return Ok(Ok(Stage::Ready));
+        }
+        let after = keys.last().map(|key| key.bytes().to_vec()).unwrap_or_default();
+        Ok(Ok(Stage::Building { after }))
     }
 }

@@ -7,10 +7,9 @@ use kvs_core::{Result, RowRef, Scan, Value as _};
 use serde::{Deserialize, Serialize};
 
 use super::find::skip_terms;
-use super::index::terms;
 use super::key::TableKey;
+use super::record::Object;
 use super::state::{Index, RowKey, Stage, State};
-use super::write::object;
 use super::{Table, TableError};
 use kvs_core::entity::within;
 
@@ -86,18 +85,22 @@ impl Table {
         row: RowRef<'_>,
     ) -> Result<Option<String>> {
         let record = JsonRecord::from_bytes(row.value).map_err(|error| error.to_string());
-        let record = match record.and_then(|record| object(&record.text)) {
+        let record = record.as_ref().map_err(String::clone);
+        let record = match record.and_then(|record| Object::parse(&record.text)) {
             Ok(record) => record,
             Err(problem) => return Ok(Some(format!("record {key}: {problem}"))),
         };
         for index in &state.indexes {
-            if matches!(&index.stage, Stage::Building { after } if **after < *key.bytes()) {
+            if matches!(&index.stage, Stage::Building { after } if **after < *key.bytes())
+                || state.overflows(&self.rows, index.number, key.bytes()).await?
+            {
                 continue;
             }
             let failed =
                 |problem: &str| Ok(Some(format!("record {key}, index {}: {problem}", index.on)));
-            let terms = match terms(&record, &index.on.fields, key.bytes(), state.is_typed) {
-                Ok(terms) => terms,
+            let terms = match state.index_rows(index, &record, key.bytes()) {
+                Ok(Some(terms)) => terms,
+                Ok(None) => return failed("the overflow row is missing"),
                 Err(problem) => return failed(&problem),
             };
             for term in terms {
@@ -122,8 +125,8 @@ impl Table {
         let key = TableKey::from(key);
         let record = self.rows.get(state.record(key.bytes())).await?;
         let terms = record.and_then(|record| {
-            let record = object(&JsonRecord::from_bytes(&record).ok()?.text).ok()?;
-            terms(&record, &on.fields, key.bytes(), state.is_typed).ok()
+            let record = JsonRecord::from_bytes(&record).ok()?;
+            state.index_rows(index, &Object::parse(&record.text).ok()?, key.bytes()).ok()?
         });
         let is_right =
             terms.iter().flatten().any(|term| [&term[..], key.bytes()].concat() == term_and_key);

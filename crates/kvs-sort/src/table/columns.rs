@@ -90,7 +90,7 @@ pub struct Columns {
     /// The columns by name. `team.name` is the member `name` of the nested object `team`.
     pub types: BTreeMap<String, Column>,
     /// Whether the table got its types while it was empty. Imports infer the types of new columns only for such a
-    /// table, and only its indexes cover lists.
+    /// table. An [outdated](super::TableCommand::OutdatedIndexes) index covers lists only in such a table.
     pub is_typed: bool,
     /// The fields that form a record's key, if declared.
     pub key: Vec<String>,

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use kvs_core::codec::{Bytes, JsonRecord};
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
-use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output};
+use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output, Since};
 use kvs_core::{Result, Value, Versioned};
 use serde::{Deserialize, Serialize};
 
 use super::state::State;
+use super::term::Precision;
 use super::{Column, Find, Indexes, Replacement, Table, TableError, TableKey};
 use crate::CLEANUP_ROWS_MAX;
 
@@ -17,7 +18,8 @@ use crate::CLEANUP_ROWS_MAX;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum TableCommand {
-    /// Creates the table if necessary, and adds missing indexes. Returns [`TableInfo`](super::TableInfo).
+    /// Creates the table if necessary, and adds missing indexes as [outdated](Self::OutdatedIndexes) ones. Returns
+    /// [`TableInfo`](super::TableInfo).
     Declare {
         /// The indexes that the table must have.
         indexes: Indexes,
@@ -41,7 +43,7 @@ pub enum TableCommand {
         /// The record's key.
         key: TableKey,
     },
-    /// Returns a page of matching records as [`FoundRecords`](super::FoundRecords).
+    /// Returns a page of matching records as [`FoundRecords`](super::FoundRecords). It compares integers beyond 64 bits as floats.
     Find(Find),
     /// Returns the table's [`TableInfo`](super::TableInfo).
     Info,
@@ -104,20 +106,78 @@ pub enum TableCommand {
         /// The columns by name.
         types: BTreeMap<String, Column>,
     },
+    /// Like [`Declare`](Self::Declare), but the new indexes keep all digits of an integer, and cover lists in every table. Needs
+    /// feature level 5.
+    DeclareExact {
+        /// The indexes that the table must have.
+        indexes: Indexes,
+    },
+    /// Like [`Find`](Self::Find), but compares integers of any size exactly. Needs feature level 5.
+    FindExact {
+        /// The query.
+        find: Find,
+        /// Whether an integer beyond 64 bits also matches as a string of its digits.
+        or_digits: bool,
+    },
+    /// Returns the fields of each index that was created below feature level 5 (`Vec<Vec<String>>`). Such an index rounds
+    /// integers beyond 64 bits, and skips the lists of an untyped table. Needs feature level 5.
+    OutdatedIndexes,
+    /// Returns `7` for `"7"` if [both name one record](TableKey), and otherwise the same [`TableKey`]. Needs feature level 5, at which
+    /// every owner finds the record by either key.
+    CanonicalKey {
+        /// The key as it was written.
+        key: TableKey,
+    },
 }
 
 impl TableCommand {
+    /// Returns the oldest command that runs `find` exactly. For `or_digits`, see [`FindExact`](Self::FindExact).
+    ///
+    /// ```
+    /// use kvs_sort::table::{Find, TableCommand};
+    ///
+    /// let find = Find::by(["gold"]).equal(&7)?;
+    /// assert_eq!(TableCommand::find(find.clone(), false), TableCommand::Find(find));
+    /// # Ok::<(), kvs_core::DbaError>(())
+    /// ```
+    pub fn find(find: Find, or_digits: bool) -> Self {
+        if find.has_long_integer() { Self::FindExact { find, or_digits } } else { Self::Find(find) }
+    }
+
+    /// Returns the command to send instead if the ring is below feature level 5, if there is one.
+    ///
+    /// ```
+    /// use kvs_sort::table::{Indexes, TableCommand};
+    ///
+    /// let exact = TableCommand::DeclareExact { indexes: Indexes::new() };
+    /// assert_eq!(exact.fallback(), Some(TableCommand::Declare { indexes: Indexes::new() }));
+    /// ```
+    pub fn fallback(&self) -> Option<Self> {
+        match self {
+            Self::DeclareExact { indexes } => Some(Self::Declare { indexes: indexes.clone() }),
+            Self::FindExact { find, or_digits } => {
+                let find = if *or_digits { find.spellings().pop()? } else { find.clone() };
+                Some(Self::Find(find.rounded()))
+            }
+            _ => None,
+        }
+    }
+
     /// Returns whether the command only reads.
     pub fn is_query(&self) -> bool {
         match self {
             Self::Get { .. }
             | Self::Find(_)
+            | Self::FindExact { .. }
+            | Self::OutdatedIndexes
+            | Self::CanonicalKey { .. }
             | Self::Info
             | Self::Check { .. }
             | Self::Older { .. }
             | Self::Columns
             | Self::Changes { .. } => true,
             Self::Declare { .. }
+            | Self::DeclareExact { .. }
             | Self::Put { .. }
             | Self::Delete { .. }
             | Self::Clear
@@ -143,7 +203,10 @@ impl TableCommand {
         let table = Table::new(rows, name).with(options.clone());
         let table = table.with_random(env.random.clone());
         Ok(match self {
-            Self::Declare { indexes } => Output::new(table.declare(&indexes).await?),
+            Self::Declare { indexes } => {
+                Output::new(table.declare_with(&indexes, Precision::Rounded).await?)
+            }
+            Self::DeclareExact { indexes } => Output::new(table.declare(&indexes).await?),
             Self::Put { records } => {
                 let records = records.into_iter();
                 let records =
@@ -157,7 +220,16 @@ impl TableCommand {
                 let record = table.get(&key).await?.map(|record| record.to_bytes().map(Bytes));
                 Output::new(record.transpose()?)
             }
-            Self::Find(find) => Output::new(table.find(&find).await?),
+            Self::Find(find) => {
+                Output::new(table.select(&find.rounded(), Precision::Rounded, false).await?)
+            }
+            Self::FindExact { find, or_digits } => {
+                Output::new(table.select(&find, Precision::Exact, or_digits).await?)
+            }
+            Self::OutdatedIndexes => Output::new(table.outdated_indexes().await?),
+            Self::CanonicalKey { key } => {
+                Output::new(table.state().await?.canonical_key(&table.rows, key).await?)
+            }
             Self::Info => Output::new(table.info().await?),
             Self::Build => Output::new(table.build().await?),
             Self::DropIndex { fields } => Output::new(table.drop_index(&fields).await?),
@@ -189,6 +261,16 @@ impl Operation for TableCommand {
 
     fn access(&self) -> Access {
         if self.is_query() { Access::ReadRow } else { Access::Write }
+    }
+
+    fn since(&self) -> Since {
+        match self {
+            Self::DeclareExact { .. }
+            | Self::FindExact { .. }
+            | Self::OutdatedIndexes
+            | Self::CanonicalKey { .. } => Since::Level5,
+            _ => Since::FirstRelease,
+        }
     }
 
     fn lifecycle(step: LifecycleStep) -> Option<Self> {

@@ -1,19 +1,18 @@
-//! Paged queries by key or by index.
+//! Queries by key or by index, and the rows that they match.
 
+use std::collections::BTreeSet;
 use std::ops::{Bound, RangeBounds};
 
-use kvs_core::codec::{Bytes, JsonRecord};
-use kvs_core::limits::PAGE_BYTES_MAX;
-use kvs_core::{DbaError, Order, Range, Result, Scan, Value as _, prefix_end};
+use kvs_core::codec::Bytes;
+use kvs_core::{DbaError, Order, Range, Result, Scan, prefix_end};
 use serde::{Deserialize, Serialize};
 
-use super::index::terms;
+use super::index::INDEX_FIELDS_MAX;
 use super::key::TableKey;
-use super::state::{Stage, State};
-use super::write::object;
-use super::{Table, TableError, term};
+use super::record::Terms;
+use super::term::{self, Precision};
 
-const WHAT: &str = "query";
+pub(super) const WHAT: &str = "query";
 
 /// A query: which records to return, in which order, and how many.
 ///
@@ -29,15 +28,15 @@ const WHAT: &str = "query";
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Find {
     /// The index's fields; empty for a query by key.
-    index: Vec<String>,
+    pub(super) index: Vec<String>,
     /// The concatenated terms that the leading fields must equal.
-    equal: Bytes,
+    pub(super) equal: Bytes,
     /// The range of the next field.
     range: (Bound<Bytes>, Bound<Bytes>),
     /// The cursor from the previous page.
-    after: Option<Bytes>,
-    is_descending: bool,
-    limit: u32,
+    pub(super) after: Option<Bytes>,
+    pub(super) is_descending: bool,
+    pub(super) limit: u32,
 }
 
 /// A page of records.
@@ -95,6 +94,9 @@ impl Find {
         }
         // Records are JSON, where an `f32` reads back as a different number than its widening to `f64`.
         let text = serde_json::to_string(value).map_err(|error| DbaError::encode(WHAT, error))?;
+        if let Some(term) = term::long(&text) {
+            return Ok(Bytes(term));
+        }
         let value: serde_json::Value =
             serde_json::from_str(&text).map_err(|error| DbaError::encode(WHAT, error))?;
         Ok(TableKey::new(&value)?.0)
@@ -119,12 +121,13 @@ impl Find {
     }
 
     /// Returns the rows that match this query on any page, given the key prefix of the index's rows.
-    fn rows(&self, index: &[u8]) -> Result<Range> {
+    pub(super) fn rows(&self, index: &[u8]) -> Result<Range> {
         let prefix = [index, &self.equal.0].concat();
         let (start, end) = &self.range;
         for bound in [start, end] {
             if let Bound::Included(term) | Bound::Excluded(term) = bound
                 && !term::is_valid(&term.0)
+                && term::float_prefix(&term.0).is_none()
             {
                 return Err(DbaError::decode(WHAT, "a range bound is malformed"));
             }
@@ -154,35 +157,118 @@ impl Find {
         ))
     }
 
-    /// Returns the scan for the next page of `range`.
-    fn scan(&self, index: &[u8], mut range: Range) -> Scan {
-        if let Some(after) = &self.after {
-            let after = Bound::Excluded([index, &after.0].concat());
-            if self.is_descending { range.1 = after } else { range.0 = after }
+    /// Like [`rows`](Self::rows), but also covers the other integers that round to the same float as a long integer in this query.
+    pub(super) fn rows_of_any_precision(&self, index: &[u8]) -> Result<Range> {
+        let (start, end) = self.rows(index)?;
+        let end_of =
+            |prefix: Vec<u8>| prefix_end(&prefix).map_or(Bound::Unbounded, Bound::Excluded);
+        let mut prefix = index.to_vec();
+        for term in self.equal_terms() {
+            if let Some(float) = term::float_prefix(term) {
+                prefix.extend(float);
+                return Ok((Bound::Included(prefix.clone()), end_of(prefix)));
+            }
+            prefix.extend(term);
         }
-        let order = if self.is_descending { Order::Descending } else { Order::Ascending };
-        Scan::range(range).order(order)
+        let [first, last] =
+            self.bounds().map(|term| Some([&prefix[..], term::float_prefix(term?)?].concat()));
+        Ok((first.map_or(start, Bound::Included), last.map_or(end, end_of)))
     }
 
-    /// Returns whether the query reaches `record` through another index row before `suffix`. Only lists cause that.
-    fn repeats(
+    fn equal_terms(&self) -> Vec<&[u8]> {
+        term::all(&self.equal.0).unwrap_or_default()
+    }
+
+    fn bounds(&self) -> [Option<&[u8]>; 2] {
+        [&self.range.0, &self.range.1].map(|bound| match bound {
+            Bound::Included(term) | Bound::Excluded(term) => Some(&term.0[..]),
+            Bound::Unbounded => None,
+        })
+    }
+
+    /// Returns whether the query compares an indexed field with a number beyond 64 bits.
+    pub(super) fn has_long_integer(&self) -> bool {
+        let mut terms = self.equal_terms().into_iter().chain(self.bounds().into_iter().flatten());
+        !self.index.is_empty() && terms.any(|term| term::float_prefix(term).is_some())
+    }
+
+    fn with_bounds(self, change: impl Fn(&[u8]) -> Vec<u8>) -> Self {
+        let bound = |bound: Bound<Bytes>| bound.map(|term| Bytes(change(&term.0)));
+        Self { range: (bound(self.range.0), bound(self.range.1)), ..self }
+    }
+
+    /// Rounds the long integers.
+    pub(super) fn rounded(self) -> Self {
+        let Some(equal) = term::all(&self.equal.0) else { return self };
+        let rounded = |term: &[u8]| Precision::Rounded.apply(term);
+        let equal = Bytes(equal.into_iter().flat_map(rounded).collect());
+        Self { equal, ..self }.with_bounds(rounded)
+    }
+
+    /// Returns this query with each combination of its long integers as numbers and as strings. The last one has only strings.
+    /// A range stays numeric unless all its bounds are long.
+    pub(super) fn spellings(&self) -> Vec<Self> {
+        let mut all = vec![Self { equal: Bytes::default(), ..self.clone() }];
+        let strings = self.bounds().into_iter().flatten().map(term::long_as_string);
+        if strings.collect::<Option<Vec<_>>>().is_some_and(|strings| !strings.is_empty()) {
+            let find = Self { equal: Bytes::default(), ..self.clone() };
+            all.push(find.with_bounds(|term| term::long_as_string(term).unwrap_or_default()));
+        }
+        for (at, term) in self.equal_terms().into_iter().enumerate() {
+            let with = |find: &Self, term: &[u8]| Self {
+                equal: Bytes([&find.equal.0[..], term].concat()),
+                ..find.clone()
+            };
+            // A valid query has a value for at most each field and the key, which limits the combinations.
+            let string = term::long_as_string(term).filter(|_| at <= INDEX_FIELDS_MAX);
+            let terms = [term].into_iter().chain(string.as_deref());
+            all = terms.flat_map(|term| all.iter().map(move |find| with(find, term))).collect();
+        }
+        all
+    }
+
+    /// Returns whether the query reaches the row `one` before the row `other`.
+    pub(super) fn is_before(&self, one: &[u8], other: &[u8]) -> bool {
+        if self.is_descending { one > other } else { one < other }
+    }
+
+    /// Returns the scan for the next page of `range`, or `None` if the cursor is beyond the range.
+    pub(super) fn scan(&self, index: &[u8], (mut start, mut end): Range) -> Option<Scan> {
+        if let Some(after) = &self.after {
+            let after = [index, &after.0].concat();
+            let is_after_start = (start.clone(), Bound::Unbounded).contains(&after);
+            let is_before_end = (Bound::Unbounded, end.clone()).contains(&after);
+            match (self.is_descending, is_after_start, is_before_end) {
+                (false, _, false) | (true, false, _) => return None,
+                (false, true, true) => start = Bound::Excluded(after),
+                (true, true, true) => end = Bound::Excluded(after),
+                (false, false, true) | (true, true, false) => {}
+            }
+        }
+        let order = if self.is_descending { Order::Descending } else { Order::Ascending };
+        Some(Scan::range((start, end)).order(order))
+    }
+
+    /// Returns the first index row through which the query matches a record, if any. The query compares with the precision `asked`,
+    /// and the index has the precision `stored`.
+    pub(super) fn first_row(
         &self,
-        index: &[u8],
-        range: &Range,
-        suffix: &[u8],
+        terms: &Terms,
         key: &[u8],
-        record: &[u8],
-    ) -> bool {
-        let terms = || {
-            let record = object(&JsonRecord::from_bytes(record).ok()?.text).ok()?;
-            terms(&record, &self.index, key, true).ok()
-        };
-        let is_earlier = |term: &Vec<u8>| {
-            let other = [&term[..], key].concat();
-            let is_before = if self.is_descending { *other > *suffix } else { *other < *suffix };
-            is_before && range.contains(&[index, &other].concat())
-        };
-        record.contains(&b'[') && terms().iter().flatten().any(is_earlier)
+        (asked, stored): (Precision, Precision),
+    ) -> Option<Vec<u8>> {
+        let (equal, range) = (self.equal_terms(), self.rows(&[]).ok()?);
+        let (key, mut row) = (BTreeSet::from([key.to_vec()]), Vec::new());
+        for (at, terms) in terms.fields.iter().chain([&key]).enumerate() {
+            let matches = |term: &&Vec<u8>| match equal.get(at) {
+                Some(equal) => asked.apply(term) == *equal,
+                None if at > equal.len() => true,
+                None => range.contains(&[&self.equal.0[..], &asked.apply(term)].concat()),
+            };
+            let found = terms.iter().filter(matches).map(|term| stored.apply(term));
+            row.extend(if self.is_descending { found.max()? } else { found.min()? });
+        }
+        Some(row)
     }
 }
 
@@ -202,96 +288,11 @@ fn bound<T>(bound: Bound<&T>, term: impl Fn(&T) -> Result<Bytes>) -> Result<Boun
     })
 }
 
-impl Table {
-    /// Returns a consistent page of the records that `find` selects. The page ends at the limit or after 4 MiB.
-    /// A record that matches through several items of a list is returned once, so a page may be shorter.
-    ///
-    /// Costs one small read, an index scan, and one small read per record. A query by key scans the records directly.
-    ///
-    /// # Errors
-    /// [`NoIndex`](TableError::NoIndex) if the index doesn't exist, and [`Building`](TableError::Building) if it is
-    /// incomplete.
-    pub async fn find(&self, find: &Find) -> Result<FoundRecords, TableError> {
-        let _guard = self.rows.lock().await?;
-        let state = self.state().await?;
-        let index = self.index(&state, find)?;
-        let prefix = index.map_or_else(|| state.records(), |number| state.terms(number));
-        let limit = (find.limit as usize).clamp(1, kvs_core::limits::PAGE_ROWS_MAX);
-        let range = match self.aliased(&state, find).await? {
-            Some(TableKey(equal)) => Find { equal, ..find.clone() }.rows(&prefix)?,
-            None => find.rows(&prefix)?,
-        };
-        let page = self.rows.scan(&find.scan(&prefix, range.clone()).limit(limit)).await?;
-        let (mut records, mut bytes) = (Vec::with_capacity(page.len()), 0);
-        let mut last = None;
-        for row in page.rows() {
-            let suffix = row.clustering.get(prefix.len()..).unwrap_or_default();
-            let (key, record) = match index {
-                None => (suffix, row.value.to_vec()),
-                Some(_) => {
-                    let key =
-                        skip_terms(suffix, find.index.len()).ok_or_else(dangling_index_row)?;
-                    let record = self.rows.get(state.record(key)).await?;
-                    (key, record.ok_or_else(dangling_index_row)?)
-                }
-            };
-            bytes += record.len();
-            if bytes > PAGE_BYTES_MAX && last.is_some() {
-                return Ok(FoundRecords { records, next: last });
-            }
-            let covers_lists = index.is_some() && state.is_typed;
-            if !(covers_lists && find.repeats(&prefix, &range, suffix, key, &record)) {
-                records.push((TableKey::from(key), Bytes(record)));
-            }
-            last = Some(Bytes(suffix.to_vec()));
-        }
-        Ok(FoundRecords { records, next: last.filter(|_| page.resume.is_some()) })
-    }
-
-    /// Returns the alias of the key that `find` asks for, if the query must read that instead.
-    async fn aliased(&self, state: &State, find: &Find) -> Result<Option<TableKey>> {
-        let alias = if find.index.is_empty() { state.alias(&find.equal.0) } else { None };
-        let Some(alias) = alias else { return Ok(None) };
-        let is_needed = match &find.after {
-            Some(after) => *after == alias.0,
-            None => self.rows.get(state.record(&find.equal.0)).await?.is_none(),
-        };
-        Ok(is_needed.then_some(alias))
-    }
-
-    /// Returns the number of the query's index; `None` for a query by key.
-    fn index(&self, state: &State, find: &Find) -> Result<Option<u32>, TableError> {
-        if count(&find.equal.0).is_none_or(|equal| equal > find.index.len() + 1) {
-            let problem = "it has more values than the index has fields";
-            return Err(DbaError::decode(WHAT, problem).into());
-        }
-        if find.index.is_empty() {
-            return Ok(None);
-        }
-        let (name, on) = (self.name(), find.index.join(","));
-        match state.indexes.iter().find(|index| index.on.fields == find.index) {
-            Some(index) if index.stage == Stage::Ready => Ok(Some(index.number)),
-            Some(_) => Err(TableError::Building { name, index: on }),
-            None => Err(TableError::NoIndex { name, index: on, others: state.listed() }),
-        }
-    }
-}
-
-/// Counts concatenated terms; `None` if they are malformed.
-fn count(mut bytes: &[u8]) -> Option<usize> {
-    let mut count = 0;
-    while !bytes.is_empty() {
-        bytes = term::first(bytes)?.1;
-        count += 1;
-    }
-    Some(count)
-}
-
 /// Returns the bytes after the first `count` terms.
 pub(super) fn skip_terms(bytes: &[u8], count: usize) -> Option<&[u8]> {
     (0..count).try_fold(bytes, |rest, _| term::first(rest).map(|(_, rest)| rest))
 }
 
-fn dangling_index_row() -> DbaError {
+pub(super) fn dangling_index_row() -> DbaError {
     DbaError::decode("table", "an index row refers to a missing record")
 }

@@ -1,13 +1,11 @@
-//! Index declarations, and the terms that a record has in an index.
+//! Index declarations.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use kvs_core::limits::CLUSTERING_BYTES_MAX;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use super::term::{self, Problem};
+use super::term::Problem;
 use crate::generation::PREFIX_BYTES_MAX;
 
 /// The maximum number of indexes of a table.
@@ -16,7 +14,8 @@ pub const INDEXES_MAX: usize = 16;
 pub const INDEX_FIELDS_MAX: usize = 8;
 /// The maximum length of a field name, in bytes.
 pub(super) const FIELD_BYTES_MAX: usize = 256;
-/// The maximum number of rows that the lists of one record add to one index.
+/// The maximum number of rows that the lists of one record add to one index. A [typed](super::Columns::is_typed) table refuses
+/// a record with more values. An untyped table accepts it, and reads it in every query on that index.
 pub const INDEX_ROWS_MAX: usize = 256;
 
 /// The size of the row kind and the index number in an index row's key.
@@ -31,8 +30,8 @@ pub const TERM_AND_KEY_BYTES_MAX: usize =
 ///
 /// A field is a member of the record's JSON object; `team.name` is the member `name` of the nested object `team`. A
 /// composite index sorts by its first field, then by its second. A record is in an index if it has all of the index's
-/// fields and none of them is `null`. In a table with [column types](super::Columns::is_typed), a field may be a list or
-/// lie inside a list of objects; a query then finds the record by any item.
+/// fields and none of them is `null`. A field may be a list or lie inside a list of objects; a query then finds the record by
+/// any item. An [outdated](super::TableCommand::OutdatedIndexes) index does that only in a typed table.
 ///
 /// ```
 /// use kvs_sort::table::Indexes;
@@ -129,71 +128,5 @@ impl fmt::Display for IndexOn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.fields.join(","))?;
         if self.is_unique { f.write_str(" (unique)") } else { Ok(()) }
-    }
-}
-
-/// Returns the concatenated terms of each row that a record has in the index on these fields. Unless the index
-/// `covers_lists`, there is at most one row.
-pub(super) fn terms(
-    record: &Value,
-    fields: &[String],
-    key: &[u8],
-    covers_lists: bool,
-) -> Result<BTreeSet<Vec<u8>>, Problem> {
-    let mut rows = BTreeSet::from([Vec::new()]);
-    for name in fields {
-        let mut values = Vec::new();
-        gather(record, Some(name), covers_lists, &mut values);
-        let mut longer = BTreeSet::new();
-        for value in values {
-            let mut term = Vec::new();
-            term::write(&mut term, value)
-                .map_err(|problem| format!("its {name} can't be indexed: {problem}"))?;
-            longer.extend(rows.iter().map(|row| [&row[..], &term].concat()));
-            if longer.len() > INDEX_ROWS_MAX {
-                let fields = fields.join(",");
-                return Err(format!(
-                    "it has more than {INDEX_ROWS_MAX} values of {fields} to index"
-                ));
-            }
-        }
-        rows = longer;
-        if rows.is_empty() {
-            return Ok(rows);
-        }
-    }
-    let length = rows.iter().map(Vec::len).max().unwrap_or_default() + key.len();
-    if length > TERM_AND_KEY_BYTES_MAX {
-        let fields = fields.join(",");
-        return Err(format!(
-            "its {fields} and its key have {length} bytes in the index, the limit is {TERM_AND_KEY_BYTES_MAX}"
-        ));
-    }
-    Ok(rows)
-}
-
-/// Collects the values at `path`, except `null`. A path is a member's name or, if there is no such member, a dotted
-/// sequence of names.
-fn gather<'a>(
-    value: &'a Value,
-    path: Option<&str>,
-    covers_lists: bool,
-    found: &mut Vec<&'a Value>,
-) {
-    match (value, path) {
-        (Value::Null, _) => {}
-        (Value::Array(items), _) if covers_lists => {
-            items.iter().for_each(|item| gather(item, path, covers_lists, found));
-        }
-        (_, None) => found.push(value),
-        (_, Some(path)) => {
-            let inner = value.get(path).map(|inner| (inner, None)).or_else(|| {
-                let (first, rest) = path.split_once('.')?;
-                Some((value.get(first)?, Some(rest)))
-            });
-            if let Some((inner, rest)) = inner {
-                gather(inner, rest, covers_lists, found);
-            }
-        }
     }
 }

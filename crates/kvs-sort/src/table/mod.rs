@@ -18,6 +18,10 @@ mod find;
 mod follow;
 mod index;
 mod key;
+pub(crate) mod level;
+mod overflow;
+mod record;
+mod select;
 mod state;
 mod term;
 mod versions;
@@ -35,6 +39,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::generation::{Cleaned, Generation};
 use state::State;
+use term::Precision;
 
 pub use build::{BUILD_RECORDS, Built};
 pub use check::{Checked, PROBLEMS_MAX};
@@ -173,6 +178,14 @@ impl Table {
     /// # Errors
     /// [`Declaration`](TableError::Declaration) if the indexes are invalid, or conflict with existing ones.
     pub async fn declare(&self, indexes: &Indexes) -> Result<TableInfo, TableError> {
+        self.declare_with(indexes, Precision::Exact).await
+    }
+
+    async fn declare_with(
+        &self,
+        indexes: &Indexes,
+        precision: Precision,
+    ) -> Result<TableInfo, TableError> {
         let refused = |problem| TableError::Declaration { name: self.name(), problem };
         if let Some(problem) = indexes.problem() {
             return Err(refused(problem));
@@ -190,7 +203,7 @@ impl Table {
         }
         for on in &indexes.indexes {
             match state.indexes.iter().find(|index| index.on.fields == on.fields) {
-                None => state.add_index(on.clone()),
+                None => state.add_index(on.clone(), precision),
                 Some(index) if index.on == *on => {}
                 Some(index) => return Err(refused(format!("it has the index {}", index.on))),
             }
@@ -210,6 +223,12 @@ impl Table {
     /// [`NoTable`](TableError::NoTable) if the table doesn't exist.
     pub async fn info(&self) -> Result<TableInfo, TableError> {
         Ok(self.state().await?.info())
+    }
+
+    async fn outdated_indexes(&self) -> Result<Vec<Vec<String>>, TableError> {
+        let State { indexes, exact, .. } = self.state().await?;
+        let outdated = indexes.into_iter().filter(|index| !exact.contains_key(&index.number));
+        Ok(outdated.map(|index| index.on.fields).collect())
     }
 
     /// Returns the record with this key. Costs two small reads, or three to try [both spellings](TableKey) of an integer.

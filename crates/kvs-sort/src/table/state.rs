@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::columns::Column;
 use super::follow::Follower;
 use super::index::{IndexOn, Indexes};
+use super::term::Precision;
 use super::{IndexInfo, Table, TableInfo};
 use crate::generation::Generation;
 
@@ -35,8 +36,19 @@ pub(super) struct State {
     pub(super) columns: BTreeMap<String, Column>,
     /// See [`Columns::is_typed`](super::Columns::is_typed).
     pub(super) is_typed: bool,
+    /// The numbers of the exact indexes, each with the number of its [overflow list](super::overflow) once it needs one. An exact
+    /// index keeps all digits of an integer, and covers lists in every table. The others are *outdated*.
+    pub(super) exact: BTreeMap<u32, Option<u32>>,
     #[serde(skip)]
     pub(super) expires_at_ms: Option<u64>,
+}
+
+/// The state of a table with column types but without exact indexes.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StateV3 {
+    v2: StateV2,
+    columns: BTreeMap<String, Column>,
+    is_typed: bool,
 }
 
 /// The state of a table with followers but without column types.
@@ -76,11 +88,21 @@ impl Schema for StateV2 {
     }
 }
 
-impl Schema for State {
+impl Schema for StateV3 {
     const VERSION: u32 = 3;
     type Previous = StateV2;
 
-    fn migrate(StateV2 { v1, followers, changes }: StateV2) -> Self {
+    fn migrate(v2: StateV2) -> Self {
+        Self { v2, columns: BTreeMap::new(), is_typed: false }
+    }
+}
+
+impl Schema for State {
+    const VERSION: u32 = 4;
+    type Previous = StateV3;
+
+    fn migrate(StateV3 { v2, columns, is_typed }: StateV3) -> Self {
+        let StateV2 { v1, followers, changes } = v2;
         let StateV1 { generation, versions, key, indexes, next, dropped } = v1;
         Self {
             generation,
@@ -91,6 +113,8 @@ impl Schema for State {
             dropped,
             followers,
             changes,
+            columns,
+            is_typed,
             ..Self::default()
         }
     }
@@ -127,26 +151,36 @@ impl State {
     /// Encodes the header, in the oldest version that can express this state.
     pub(super) fn into_header(self) -> Result<Vec<u8>> {
         let expires_at_ms = self.expires_at_ms;
-        let header = if self.has_columns() {
-            header::encode(Table::TYPE, &Versioned(self))?
-        } else {
-            let Self {
-                generation, versions, key, indexes, next, dropped, followers, changes, ..
-            } = self;
+        let header = if self.exact.is_empty() {
+            let has_columns = self.has_columns();
+            let Self { generation, versions, key, indexes, next, dropped, .. } = self;
             let v1 = StateV1 { generation, versions, key, indexes, next, dropped };
-            match followers.is_empty() {
-                true => header::encode(Table::TYPE, &v1)?,
-                false => {
-                    header::encode(Table::TYPE, &Versioned(StateV2 { v1, followers, changes }))?
-                }
+            let v2 = StateV2 { v1, followers: self.followers, changes: self.changes };
+            if has_columns {
+                let v3 = StateV3 { v2, columns: self.columns, is_typed: self.is_typed };
+                header::encode(Table::TYPE, &Versioned(v3))?
+            } else if v2.followers.is_empty() {
+                header::encode(Table::TYPE, &v2.v1)?
+            } else {
+                header::encode(Table::TYPE, &Versioned(v2))?
             }
+        } else {
+            header::encode(Table::TYPE, &Versioned(self))?
         };
         Ok(header::with_expiry(header, expires_at_ms))
     }
 
-    /// Returns whether the state needs version 3.
+    /// Returns whether the state needs at least version 3.
     pub(super) fn has_columns(&self) -> bool {
         self.is_typed || !self.columns.is_empty()
+    }
+
+    pub(super) fn precision(&self, index: u32) -> Precision {
+        if self.exact.contains_key(&index) { Precision::Exact } else { Precision::Rounded }
+    }
+
+    pub(super) fn covers_lists(&self, index: u32) -> bool {
+        self.is_typed || self.exact.contains_key(&index)
     }
 
     pub(super) fn len(&self) -> u64 {
@@ -173,6 +207,7 @@ impl State {
         self.generation.advance();
         self.versions.clear();
         self.dropped.clear();
+        self.exact.values_mut().for_each(|overflow| *overflow = None);
         self.indexes.iter_mut().for_each(|index| index.stage = Stage::Ready);
         for mut follower in std::mem::take(&mut self.followers) {
             (follower.number, follower.stage) = (self.take_number(0), Stage::Ready);
@@ -188,19 +223,23 @@ impl State {
     }
 
     /// Adds an index. It is ready at once if the table is empty.
-    pub(super) fn add_index(&mut self, on: IndexOn) {
+    pub(super) fn add_index(&mut self, on: IndexOn, precision: Precision) {
         let stage = match self.len() {
             0 => Stage::Ready,
             _ => Stage::Building { after: Vec::new() },
         };
         let number = self.take_number(0);
         self.indexes.push(Index { number, on, stage });
+        if precision == Precision::Exact {
+            self.exact.insert(number, None);
+        }
     }
 
     /// Drops the index at position `at`. Its rows remain until a cleanup.
     pub(super) fn drop_index(&mut self, at: usize) -> Index {
         let index = self.indexes.remove(at);
         self.dropped.push(index.number);
+        self.dropped.extend(self.exact.remove(&index.number).flatten());
         index
     }
 

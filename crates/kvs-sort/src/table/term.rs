@@ -9,6 +9,10 @@
 //!
 //! So 64-bit integers and floats share one exact order, and 5 equals 5.0. No term is a prefix of another, so terms can
 //! be concatenated.
+//!
+//! Queries and exact indexes also have terms for *long integers*, which don't fit in 64 bits; see [`long`].
+
+use std::cmp::Ordering;
 
 use kvs_core::codec::ordered;
 use kvs_core::{DbaError, Result};
@@ -23,8 +27,34 @@ const LIST_END: u8 = 0x00;
 const ESCAPE: u8 = 0x00;
 const ESCAPED_ZERO: u8 = 0xFF;
 
+/// Tag, float.
+const FLOAT_BYTES: usize = 1 + 8;
 /// Tag, float, difference.
-const NUMBER_BYTES: usize = 1 + 8 + 2;
+const NUMBER_BYTES: usize = FLOAT_BYTES + 2;
+
+/// 2^64. Up to here, the difference between an integer and its float fits in an `i16`.
+const LARGEST: f64 = 18_446_744_073_709_551_616.0;
+/// The differences that mean "below the float" and "above the float". The integer's digits follow them.
+const BELOW: i16 = i16::MIN;
+const ABOVE: i16 = i16::MAX;
+
+/// How terms represent long integers.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Precision {
+    /// As the nearest float, like all releases up to 0.1.2.
+    Rounded,
+    Exact,
+}
+
+impl Precision {
+    /// Converts an exact term to this precision.
+    pub(super) fn apply(self, term: &[u8]) -> Vec<u8> {
+        match float_prefix(term) {
+            Some(float) if self == Self::Rounded => [float, &[0x80, 0]].concat(),
+            _ => term.to_vec(),
+        }
+    }
+}
 
 /// The reason why a value can't be encoded.
 pub(super) type Problem = String;
@@ -73,7 +103,6 @@ fn split(number: &Number) -> Result<(f64, i16), Problem> {
 }
 
 fn join(float: f64, more: i16) -> Option<Number> {
-    const LARGEST: f64 = 18_446_744_073_709_551_616.0;
     if float.fract() == 0.0 && float.abs() <= LARGEST {
         let integer = float as i128 + i128::from(more);
         let signed = i64::try_from(integer).ok().map(Number::from);
@@ -82,6 +111,82 @@ fn join(float: f64, more: i16) -> Option<Number> {
         }
     }
     Number::from_f64(float)
+}
+
+/// Returns the exact term of the JSON `text`, if it is a long integer within the range of floats.
+///
+/// Beyond 2^64, a float stands for its shortest decimal spelling, so `1e30` equals a one with 30 zeros. Any other integer is
+/// marked as below or above its float, and followed by its length and digits, which are inverted if it is negative.
+pub(super) fn long(text: &str) -> Option<Vec<u8>> {
+    let digits = text.strip_prefix('-').unwrap_or(text);
+    let is_short = text.parse::<i64>().is_ok() || text.parse::<u64>().is_ok();
+    if is_short || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let float = text.parse::<f64>().ok().filter(|float| float.is_finite())?;
+    let more = if float.abs() <= LARGEST {
+        (text.parse::<i128>().ok()? - float as i128) as i16
+    } else {
+        let shortest = float.abs().to_string();
+        let order = (digits.len(), digits).cmp(&(shortest.len(), shortest.as_str()));
+        match if float < 0.0 { order.reverse() } else { order } {
+            Ordering::Less => BELOW,
+            Ordering::Equal => 0,
+            Ordering::Greater => ABOVE,
+        }
+    };
+    let mut term = vec![NUMBER];
+    ordered::encode_into(&mut term, &(float, more)).ok()?;
+    if matches!(more, BELOW | ABOVE) {
+        let tail = (digits.len() as u16).to_be_bytes().into_iter().chain(digits.bytes());
+        term.extend(tail.map(|byte| byte ^ mask(float)));
+    }
+    Some(term)
+}
+
+/// Returns the bits to invert in the length and digits of a long integer.
+fn mask(float: f64) -> u8 {
+    if float < 0.0 { 0xFF } else { 0 }
+}
+
+/// Returns the float and the difference of the number that `bytes` start with.
+fn number_parts(bytes: &[u8]) -> Option<(f64, i16)> {
+    ordered::from_bytes(bytes.get(..NUMBER_BYTES)?.strip_prefix(&[NUMBER])?).ok()
+}
+
+/// Returns the prefix of all terms with the same float, if `term` is a number beyond 64 bits.
+pub(super) fn float_prefix(term: &[u8]) -> Option<&[u8]> {
+    let (float, more) = number_parts(term)?;
+    let integer = (float as i128).saturating_add(more.into());
+    let is_long = i64::try_from(integer).is_err() && u64::try_from(integer).is_err();
+    term.get(..FLOAT_BYTES).filter(|_| is_long)
+}
+
+/// Returns the term of the string that spells `term`, if that is a number beyond 64 bits.
+pub(super) fn long_as_string(term: &[u8]) -> Option<Vec<u8>> {
+    float_prefix(term)?;
+    let text = match number_parts(term)? {
+        (float, BELOW | ABOVE) => {
+            let digits = term.get(NUMBER_BYTES + 2..)?.iter().map(|byte| byte ^ mask(float));
+            (float < 0.0).then_some(b'-').into_iter().chain(digits).map(char::from).collect()
+        }
+        (float, more) if float.abs() <= LARGEST => (float as i128 + i128::from(more)).to_string(),
+        (float, _) => float.to_string(),
+    };
+    let mut string = Vec::new();
+    write(&mut string, &Value::String(text)).ok()?;
+    Some(string)
+}
+
+/// Splits concatenated terms; `None` if they are malformed.
+pub(super) fn all(mut bytes: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut terms = Vec::new();
+    while !bytes.is_empty() {
+        let (term, rest) = first(bytes)?;
+        terms.push(term);
+        bytes = rest;
+    }
+    Some(terms)
 }
 
 /// Splits off the first term; `None` if it is malformed.
@@ -103,7 +208,14 @@ pub(super) fn first(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 fn first_plain(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let length = match *bytes.first()? {
         BOOL => 2,
-        NUMBER => NUMBER_BYTES,
+        NUMBER => match number_parts(bytes)? {
+            (float, BELOW | ABOVE) => {
+                let length = bytes.get(NUMBER_BYTES..)?.first_chunk::<2>()?;
+                let length = u16::from_be_bytes(length.map(|byte| byte ^ mask(float)));
+                NUMBER_BYTES + 2 + usize::from(length)
+            }
+            _ => NUMBER_BYTES,
+        },
         TEXT => {
             let mut at = 1;
             loop {
@@ -159,8 +271,6 @@ pub(super) fn kind(term: &[u8]) -> Option<(u8, u8)> {
 
 #[cfg(test)]
 mod tests {
-    use std::cmp::Ordering;
-
     use proptest::prelude::*;
     use serde_json::json;
 
@@ -215,7 +325,29 @@ mod tests {
         }
     }
 
+    /// Returns an integer near a power of two or ten, with up to 39 digits.
+    fn wide() -> impl Strategy<Value = i128> {
+        let bases = vec![1 << 63, 1 << 64, 1 << 100, 10_i128.pow(20), 10_i128.pow(38)];
+        let offset = prop_oneof![-3..3_i128, -9_000..9_000_i128];
+        (prop::sample::select(bases), offset, any::<bool>()).prop_map(
+            |(base, offset, is_negative)| (base + offset) * if is_negative { -1 } else { 1 },
+        )
+    }
+
     proptest! {
+        #[test]
+        fn long_integers_sort_exactly_and_round_as_before(one in wide(), other in wide()) {
+            let parsed = |n: i128| bytes(&serde_json::from_str(&n.to_string()).unwrap());
+            let exact = |n: i128| long(&n.to_string()).unwrap_or_else(|| parsed(n));
+            let (a, b) = (exact(one), exact(other));
+            prop_assert_eq!(a.cmp(&b), one.cmp(&other));
+            let both = [&a[..], &b].concat();
+            prop_assert_eq!(all(&both), Some(vec![&a[..], &b[..]]));
+            prop_assert_eq!(Precision::Rounded.apply(&a), parsed(one));
+            let string = long(&one.to_string()).map(|_| bytes(&json!(one.to_string())));
+            prop_assert_eq!(long_as_string(&a), string);
+        }
+
         #[test]
         fn numbers_sort_and_round_trip(one in number(), other in number()) {
             let expected = compare(&one, &other);

@@ -4,18 +4,24 @@ use std::sync::Arc;
 
 use kvs_core::codec::JsonRecord;
 use kvs_core::entity::{Held, Rows, Scope, header};
-use kvs_core::limits::at_most;
+use kvs_core::limits::{BATCH_OPS_MAX, at_most};
 use kvs_core::{Batch, Scan, Value as _};
-use serde_json::Value;
 
-use super::index::{TERM_AND_KEY_BYTES_MAX, terms};
+use super::index::TERM_AND_KEY_BYTES_MAX;
 use super::key::TableKey;
+use super::overflow::Overflow;
+use super::record::{IndexRows, Object};
 use super::state::State;
 use super::{Table, TableError, term};
 
 /// The maximum number of records in one [`Table::put_all`], chosen so that all their index rows fit into one batch
 /// unless indexed fields are lists.
 pub const RECORDS_AT_ONCE_MAX: usize = 250;
+
+/// The operations that a batch reserves for each record and index: one to delete the old row, and one to put the new one.
+const INDEX_OPS: usize = 2;
+/// The operations that a batch reserves for the header and a stored reply.
+const OTHER_OPS: usize = 64;
 
 impl Table {
     /// Inserts or replaces records atomically, and returns the number of new keys.
@@ -63,7 +69,20 @@ impl Table {
         let state = self.state().await?;
         let (scope, rows) = self.rows.buffered();
         let (table, before) = (self.clone(), state.clone());
-        Ok(PendingWrite { table, scope, rows, state, before, unique: Vec::new(), _guard: guard })
+        let per_record = 1 + state.followers.len() + INDEX_OPS * state.indexes.len();
+        let spare_ops = BATCH_OPS_MAX.saturating_sub(RECORDS_AT_ONCE_MAX * per_record + OTHER_OPS);
+        let (unique, written) = (Vec::new(), Vec::new());
+        Ok(PendingWrite {
+            table,
+            scope,
+            rows,
+            state,
+            before,
+            unique,
+            written,
+            spare_ops,
+            _guard: guard,
+        })
     }
 }
 
@@ -77,6 +96,10 @@ pub(super) struct PendingWrite {
     before: State,
     /// New entries in unique indexes: index number, term, key.
     unique: Vec<(u32, Vec<u8>, TableKey)>,
+    /// The keys of the records that were put.
+    written: Vec<TableKey>,
+    /// The operations that the batch has left for the further index rows of lists.
+    spare_ops: usize,
     _guard: Option<Held>,
 }
 
@@ -103,14 +126,32 @@ impl PendingWrite {
             TERM_AND_KEY_BYTES_MAX,
         )?;
         let old = old.map(|old| JsonRecord::from_bytes(&old)).transpose()?;
-        let before = old.as_ref().map(|old| object(&old.text)).transpose().map_err(refused)?;
-        let after = new.as_ref().map(|new| object(&new.text)).transpose().map_err(refused)?;
+        let before =
+            old.as_ref().map(|old| Object::parse(&old.text)).transpose().map_err(refused)?;
+        let after =
+            new.as_ref().map(|new| Object::parse(&new.text)).transpose().map_err(refused)?;
         let mut batch = Batch::new();
-        for index in &self.state.indexes {
-            let terms = |record| terms(record, &index.on.fields, key.bytes(), self.state.is_typed);
+        for index in &self.before.indexes {
+            let overflowed = self.state.overflows(&self.rows, index.number, key.bytes()).await?;
+            let rows = |record: &Object<'_>| self.state.index_rows(index, record, key.bytes());
             // While an index is being built, the old record may not be indexable.
-            let before = before.as_ref().map(terms).and_then(Result::ok).unwrap_or_default();
-            let after = after.as_ref().map(terms).transpose().map_err(refused)?.unwrap_or_default();
+            let before = before.as_ref().filter(|_| !overflowed).and_then(|it| rows(it).ok()?);
+            let before = before.unwrap_or_default();
+            let after = after.as_ref().map_or(Ok(Some(IndexRows::new())), rows).map_err(refused)?;
+            // An untyped table has several rows for a record only in an exact index, which has an overflow list.
+            let may_overflow = !self.state.is_typed && before.is_empty();
+            let after =
+                after.filter(|rows| !may_overflow || rows.len() <= INDEX_OPS + self.spare_ops);
+            if after.is_none() {
+                batch = batch.put(self.state.add_overflow_row(index.number, key.bytes()), []);
+            } else if overflowed
+                && let Some(row) = self.state.overflow_row(index.number, key.bytes())
+            {
+                batch = batch.delete(row);
+            }
+            let after = after.unwrap_or_default();
+            let ops = before.symmetric_difference(&after).count() + usize::from(overflowed);
+            self.spare_ops = self.spare_ops.saturating_sub(ops.saturating_sub(INDEX_OPS));
             for term in before.difference(&after) {
                 batch = batch.delete(self.state.term(index.number, term, key.bytes()));
             }
@@ -128,6 +169,7 @@ impl PendingWrite {
         batch = match new {
             Some(new) => {
                 self.state.add(new.version);
+                self.written.push(key.clone());
                 batch.put(row, new.to_bytes()?)
             }
             None => batch.delete(row),
@@ -163,13 +205,16 @@ impl PendingWrite {
             if self.rows.get(row).await?.is_some()
                 && let Some(other) = self.other(number, &term, &key).await?
             {
-                let index = self.state.indexes.iter().find(|index| index.number == number);
-                return Err(TableError::NotUnique {
-                    name: self.table.name(),
-                    index: index.map(|index| index.on.fields.join(",")).unwrap_or_default().into(),
-                    key: key.to_string().into(),
-                    other: other.to_string().into(),
-                });
+                return Err(self.not_unique(number, [key, other]));
+            }
+        }
+        for index in &self.state.indexes {
+            if index.on.is_unique
+                && !self.written.is_empty()
+                && let Some(overflow) = Overflow::of(&self.rows, &self.state, index)
+                && let Some(keys) = overflow.duplicate(&self.written).await?
+            {
+                return Err(self.not_unique(index.number, keys));
             }
         }
         let mut batch = self.scope.take();
@@ -183,19 +228,21 @@ impl PendingWrite {
         }
     }
 
+    fn not_unique(&self, index: u32, [key, other]: [TableKey; 2]) -> TableError {
+        let index = self.state.indexes.iter().find(|it| it.number == index);
+        TableError::NotUnique {
+            name: self.table.name(),
+            index: index.map(|index| index.on.fields.join(",")).unwrap_or_default().into(),
+            key: key.to_string().into(),
+            other: other.to_string().into(),
+        }
+    }
+
     /// Discards the buffered changes.
     pub(super) fn discard(&mut self) {
         self.scope.take();
         self.unique.clear();
+        self.written.clear();
         self.state = self.before.clone();
-    }
-}
-
-/// Parses a record, which must be a JSON object.
-pub(super) fn object(text: &str) -> Result<Value, String> {
-    match serde_json::from_str(text) {
-        Ok(object @ Value::Object(_)) => Ok(object),
-        Ok(_) => Err("it isn't a JSON object".to_owned()),
-        Err(error) => Err(format!("it isn't valid JSON: {error}")),
     }
 }

@@ -16,6 +16,7 @@ mod migration;
 mod sorted_set;
 mod table;
 mod table_columns;
+mod table_exact;
 mod types;
 
 use std::sync::Arc;

@@ -13,6 +13,7 @@ use kvs_sort::table::{
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
+use crate::table_exact::outdated;
 use crate::{all, block_on, rows};
 
 /// Records by encoded key. The unit tests of `term` check that this order is the order of the values.
@@ -47,7 +48,7 @@ fn record() -> impl Strategy<Value = Value> {
     let bad = prop_oneof![40 => Just(json!({})), 1 => Just(json!([1]))];
     (value(), value(), unique, bad).prop_map(|(a, b, u, inner)| match a {
         Value::Null => json!({ "b": b, "u": u, "in": inner }),
-        a => json!({ "a": a, "b": b.clone(), "u": u, "in": { "b": if inner.is_array() { inner } else { b } } }),
+        a => json!({ "a": a, "b": b.clone(), "u": u, "in": { "b": if inner.is_array() { json!({}) } else { b } } }),
     })
 }
 
@@ -134,7 +135,7 @@ async fn apply(table: &Table, model: &mut Model, change: Change) {
             after.extend(records.iter().map(|(k, record)| (key(k), record.clone())));
             let added = after.len() - model.len();
             let unique = info.indexes.iter().find(|index| index.is_unique);
-            let is_bad = |record: &Value| record["in"]["b"].is_array();
+            let is_bad = |record: &Value| record["in"]["b"].is_object();
             match table.put_all(put_of(&records)).await {
                 Ok(found) => {
                     assert_eq!(found, added as u64);
@@ -282,8 +283,8 @@ async fn errors_name_the_invalid_record() {
     let cases = [
         (json!({ "name": format!("{long}x") }).to_string(), "its name and its key have 1010 bytes"),
         (
-            json!({ "team": ["a"], "rating": 1 }).to_string(),
-            "its team can't be indexed: it is a list",
+            json!({ "team": {}, "rating": 1 }).to_string(),
+            "its team can't be indexed: it is an object",
         ),
         ("[1]".to_owned(), "isn't a JSON object"),
         ("{".to_owned(), "isn't valid JSON"),
@@ -411,7 +412,7 @@ async fn older_records_are_replaced_if_they_are_unchanged() {
 #[tokio::test]
 async fn the_stored_format_is_stable() {
     let (table, rows) =
-        declared(&Indexes::new().on(["team", "rating"]).unique(["name"]).key(["id"])).await;
+        outdated(&Indexes::new().on(["team", "rating"]).unique(["name"]).key(["id"])).await;
     let record = r#"{"id":7,"name":"Saka","team":"A","rating":1.5}"#;
     let record = JsonRecord { version: 1, text: record.to_owned() };
     table.put_all(vec![(key(&7), record)]).await.unwrap();

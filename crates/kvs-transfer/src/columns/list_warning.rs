@@ -1,17 +1,24 @@
-//! Detects the records that an untyped table leaves out of an index, because an indexed field is inside a list.
-//!
-//! Indexing them would subject records that such a table accepts to the limits and the uniqueness of the index.
+//! Detects the records that an outdated index of an untyped table leaves out, because an indexed field is inside a list.
 
 use kvs::{Columns, JsonRecord, Table, TableInfo};
 use serde_json::{Map, Value};
+
+use super::REBUILD;
 
 /// The number of records that are read to explain an empty result.
 const SAMPLE_RECORDS: usize = 8;
 
 /// Returns a warning if an index leaves out the record with this JSON.
-pub fn for_record(info: &TableInfo, columns: &Columns, json: &str) -> Option<String> {
-    let fields = info.indexes.iter().flat_map(|index| &index.fields);
-    warning(&at_risk(columns, fields), json)
+pub async fn for_record(
+    table: &Table<Value, JsonRecord>,
+    info: &TableInfo,
+    columns: &Columns,
+    json: &str,
+) -> Option<String> {
+    let fields = at_risk(columns, info.indexes.iter().flat_map(|index| &index.fields));
+    warning(&fields, json)?;
+    let outdated = table.outdated_indexes().await.ok()?;
+    warning(&at_risk(columns, outdated.iter().flatten()), json)
 }
 
 /// Returns a warning if the index on `fields` leaves out one of the table's first records.
@@ -20,8 +27,8 @@ pub async fn for_query(
     columns: &Columns,
     fields: &[String],
 ) -> Option<String> {
-    let fields = at_risk(columns, fields.iter());
-    if fields.is_empty() {
+    let (index, fields) = (fields, at_risk(columns, fields.iter()));
+    if fields.is_empty() || !table.outdated_indexes().await.ok()?.iter().any(|it| it == index) {
         return None;
     }
     let (rows, _) = table.all().limit(SAMPLE_RECORDS).page().await.ok()?;
@@ -52,8 +59,39 @@ pub(crate) fn is_inside_list(record: &Map<String, Value>, path: &str) -> bool {
 }
 
 pub(crate) fn message(field: &str) -> String {
-    format!(
-        "an untyped table doesn't index records in which {field} is inside a list; create a new table with a \
-         column type, and load the records into it"
-    )
+    format!("an outdated index leaves out records in which {field} is inside a list; {REBUILD}")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kvs::entities::{Command, Entities};
+    use kvs::internal::TableCommand;
+    use kvs::{CallOptions, Indexes, Kvs};
+
+    use super::*;
+    use crate::columns::query::Words;
+
+    #[tokio::test]
+    async fn an_outdated_index_warns_until_it_is_added_again() {
+        let (kvs, indexes) = (Kvs::memory(), Indexes::new().on(["teams.id"]));
+        let declare = Command::Table(TableCommand::Declare { indexes: indexes.clone() });
+        kvs.entities().run(&Arc::from(*b"t"), declare, &CallOptions::default()).await.unwrap();
+        let (columns, fields) = (Columns::default(), ["teams.id".to_owned()]);
+        let record = JsonRecord { version: 1, text: r#"{"teams":[{"id":1}]}"#.to_owned() };
+        let long = Words { equal: vec![u128::MAX.to_string()], ..Words::default() };
+        for is_outdated in [true, false] {
+            let table = kvs.table::<Value, JsonRecord>("t", &indexes).await.unwrap();
+            table.put(&Value::from(1), &record).await.unwrap();
+            let warnings = [
+                for_record(&table, &table.info().await.unwrap(), &columns, &record.text).await,
+                for_query(&table, &columns, &fields).await,
+                long.range_warning(&table, &columns, &fields).await,
+            ];
+            assert_eq!(warnings.map(|it| it.is_some()), [is_outdated; 3]);
+            assert_eq!(table.find(&fields).equal(1).await.unwrap().is_empty(), is_outdated);
+            table.drop_index(&fields).await.unwrap();
+        }
+    }
 }

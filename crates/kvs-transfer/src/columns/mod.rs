@@ -5,7 +5,7 @@
 //! - `skip_rule` keeps the rows that an import skips out of that decision.
 //! - [`untyped`] reads CSV for tables that have records but no types.
 //! - [`query`] converts the values in queries, and `range_warning` detects ranges that are compared as strings.
-//! - [`list_warning`] detects the lists that an untyped table doesn't index.
+//! - [`list_warning`] detects the lists that an outdated index skips.
 
 mod duration;
 mod duration_evidence;
@@ -29,6 +29,8 @@ pub use plan::{Known, Misfit, Plan, ReadOptions, RowOptions, Survey};
 
 /// The number of characters of a value that a note quotes.
 const EXAMPLE_CHARS_MAX: usize = 60;
+/// The advice for an index that was created below feature level 5.
+const REBUILD: &str = "after `kvs ring upgrade`, drop the index and add it again";
 /// Markers for a missing value.
 const MISSING_MARKERS: [&str; 10] =
     ["", "-", "–", "NA", "N/A", "n/a", "#N/A", "NaN", "null", "NULL"];

@@ -1,14 +1,18 @@
 //! Converts the keys, records and query values that clients send to the types of a table's columns.
 //!
 //! A *word* is a value as the client wrote it. In a column without a type, the front end's `plain` function reads it. A
-//! word in JSON's quotation marks is a string, or a date in a column of dates.
+//! word in JSON's quotation marks is a string, or a date in a column of dates. An integer beyond 64 bits matches both the number and
+//! the string of its digits, because imports store it as a string.
 
+use std::borrow::Cow;
 use std::ops::Bound::{Included, Unbounded};
 
-use kvs::{Column, ColumnType, Columns, DecimalMark, JsonRecord, TableQuery};
+use kvs::{Column, ColumnType, Columns, DecimalMark, JsonRecord, Table, TableError, TableQuery};
 use kvs_frontend::parse::date::{self, ORDERS, Parsed, Spelled};
-use kvs_frontend::parse::is_digits;
-use serde_json::Value;
+use kvs_frontend::parse::{is_digits, json};
+use serde::Serialize;
+use serde_json::value::RawValue;
+use serde_json::{Map, Value};
 
 use super::{boolean, convert, described, duration, is_declared_numeric, number};
 
@@ -25,6 +29,27 @@ pub struct Words {
     pub to: Option<String>,
 }
 
+/// A bound of a range.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Operand {
+    Value(Value),
+    /// An integer that [`Value`] would round.
+    Long(Box<RawValue>),
+}
+
+/// Reads an integer beyond 64 bits, if the field `name` of an index may hold numbers.
+pub(super) fn long_integer(
+    columns: &Columns,
+    name: Option<&String>,
+    word: &str,
+) -> Option<Box<RawValue>> {
+    let is_long = json::is_too_long(word)
+        && word.parse::<f64>().is_ok_and(f64::is_finite)
+        && columns.types.get(name?).is_none_or(|column| column.kind.is_numeric());
+    is_long.then(|| RawValue::from_string(word.to_owned()).ok())?
+}
+
 impl Words {
     /// Adds these conditions to a query on the index with `fields`, or on the key if there are none.
     ///
@@ -37,6 +62,8 @@ impl Words {
         fields: &[String],
         plain: Plain,
     ) -> Result<Query, String> {
+        let indexed = fields;
+        let long = |at: usize, word: &str| long_integer(columns, indexed.get(at), word);
         let fields =
             if fields.is_empty() && columns.key.len() == 1 { &columns.key } else { fields };
         let field = |at: usize| {
@@ -56,6 +83,10 @@ impl Words {
             (equal, bounds) = (others, [Some(last.as_str()); 2]);
         }
         for (at, word) in equal.iter().enumerate() {
+            if let Some(number) = long(at, word) {
+                query = query.equal(number).or_digits();
+                continue;
+            }
             query = query.equal(match field(at) {
                 Some(field) if field.is_whole_day(word) => {
                     return Err(format!(
@@ -67,10 +98,21 @@ impl Words {
                 None => untyped(word),
             });
         }
+        let [long_from, long_to] = bounds.map(|word| long(equal.len(), word?));
+        if long_from.is_some() || long_to.is_some() {
+            query = query.or_digits();
+        }
+        let others = bounds.map(|word| word.filter(|word| long(equal.len(), word).is_none()));
         let [from, to] = match field(equal.len()) {
-            Some(field) => field.bounds(bounds)?,
-            None => bounds.map(|word| word.map(untyped)),
+            Some(field) => field.bounds(others)?,
+            None => others.map(|word| word.map(untyped)),
         };
+        let is_numeric = from.iter().chain(&to).all(Value::is_number);
+        let [from, to] = [(from, long_from), (to, long_to)].map(|(value, long)| match long {
+            Some(long) if is_numeric => Some(Operand::Long(long)),
+            Some(long) => Some(Operand::Value(long.get().into())),
+            None => value.map(Operand::Value),
+        });
         Ok(query.range((from.map_or(Unbounded, Included), to.map_or(Unbounded, Included))))
     }
 }
@@ -90,6 +132,22 @@ pub fn key(columns: &Columns, word: &str, plain: Plain) -> Value {
     }
 }
 
+/// Returns the key with which to put a record: `7` for `"7"` if both name one record.
+///
+/// # Errors
+/// Fails if the table can't be read.
+pub async fn canonical_key(
+    table: &Table<Value, JsonRecord>,
+    columns: &Columns,
+    key: &Value,
+) -> Result<Value, TableError> {
+    let is_numeric = |name: &String| columns.types.get(name).is_some_and(is_declared_numeric);
+    match key.is_string() && columns.key.iter().any(is_numeric) {
+        true => table.canonical_key(key).await,
+        false => Ok(key.clone()),
+    }
+}
+
 /// Reads the value of the key field `name`, or returns `None` if the field has no type that the word fits.
 pub fn key_part(columns: &Columns, name: &str, word: &str) -> Option<Value> {
     Field { name, column: *columns.types.get(name)? }.value(word).ok()
@@ -100,21 +158,65 @@ pub fn key_part(columns: &Columns, name: &str, word: &str) -> Option<Value> {
 /// # Errors
 /// Names a value that doesn't fit a declared type.
 pub fn record(columns: &Columns, text: String) -> Result<String, String> {
-    let parsed = (!columns.types.is_empty()).then(|| kvs_frontend::parse::json::read(&text));
+    let parsed = (!columns.types.is_empty()).then(|| json::read(&text));
     // The table rejects anything but an object.
     let Some(Ok(Value::Object(mut fields))) = parsed else { return Ok(text) };
+    // In `fields`, integers beyond 64 bits are strings. This copy tells them from real strings.
+    let mut rounded: Map<String, Value> = match json::exact(&text) {
+        Cow::Borrowed(_) => Map::new(),
+        Cow::Owned(_) => serde_json::from_str(&text).unwrap_or_default(),
+    };
     let (mut is_changed, mut problem) = (false, None);
     for (name, column) in &columns.types {
-        super::visit(&mut fields, name, &mut |value| match convert(column, value) {
-            Some(converted) if converted != *value => (*value, is_changed) = (converted, true),
-            None if column.is_declared => {
-                problem = Some(format!("{name} must be {}", described(column.kind)))
+        let (is_string, mut numbers) = (column.kind == ColumnType::String, Vec::new());
+        super::visit(&mut rounded, name, &mut |value| {
+            numbers.push(value.is_number());
+            if is_string && value.is_number() {
+                (*value, is_changed) = (Value::Null, true);
             }
-            _ => {}
+        });
+        let mut numbers = numbers.into_iter();
+        super::visit(&mut fields, name, &mut |value| {
+            let is_long = numbers.next() == Some(true) && value.is_string();
+            match convert(column, value) {
+                _ if is_long && column.kind.is_numeric() => {}
+                Some(converted) if converted != *value => (*value, is_changed) = (converted, true),
+                None if column.is_declared => {
+                    problem = Some(format!("{name} must be {}", described(column.kind)))
+                }
+                _ => {}
+            }
         });
     }
-    problem
-        .map_or_else(|| Ok(if is_changed { Value::Object(fields).to_string() } else { text }), Err)
+    match problem {
+        Some(problem) => Err(problem),
+        None if is_changed => Ok(with_long_integers(&fields.into(), Some(&rounded.into()))),
+        None => Ok(text),
+    }
+}
+
+/// Formats `value` as JSON. An integer beyond 64 bits loses its quotation marks where `rounded` has a number.
+fn with_long_integers(value: &Value, rounded: Option<&Value>) -> String {
+    match (value, rounded) {
+        (Value::String(digits), Some(Value::Number(_))) if json::is_too_long(digits) => {
+            digits.clone()
+        }
+        (Value::Array(items), Some(rounded)) => {
+            let item = |(at, item): (usize, &Value)| with_long_integers(item, rounded.get(at));
+            format!("[{}]", items.iter().enumerate().map(item).collect::<Vec<_>>().join(","))
+        }
+        (Value::Object(members), Some(rounded)) => {
+            let member = |(name, value): (&String, &Value)| {
+                format!(
+                    "{}:{}",
+                    Value::from(name.as_str()),
+                    with_long_integers(value, rounded.get(name))
+                )
+            };
+            format!("{{{}}}", members.iter().map(member).collect::<Vec<_>>().join(","))
+        }
+        _ => value.to_string(),
+    }
 }
 
 /// A column with a type.

@@ -1,13 +1,13 @@
-//! Detects a range of numbers or dates on a column of strings, which compares them alphabetically, and an integer that a
-//! query reads as a string.
+//! Detects a range of numbers or dates on a column of strings, which compares them alphabetically, and an integer beyond
+//! 64 bits that a query can't compare exactly.
 
 use kvs::{ColumnType, Columns, JsonRecord, Table};
 use kvs_frontend::parse::date;
 use kvs_frontend::parse::json;
 use serde_json::{Map, Value};
 
-use super::query::{Words, is_iso_like, unquoted};
-use super::visit;
+use super::query::{Words, is_iso_like, long_integer, unquoted};
+use super::{REBUILD, visit};
 
 /// The number of records that show how a column spells its dates.
 const SAMPLE_RECORDS: usize = 8;
@@ -21,7 +21,7 @@ impl Words {
         columns: &Columns,
         fields: &[String],
     ) -> Option<String> {
-        if let Some(warning) = self.long_integer_warning(columns, fields) {
+        if let Some(warning) = self.long_integer_warning(table, columns, fields).await {
             return Some(warning);
         }
         let name = match (fields, columns.key.as_slice()) {
@@ -38,7 +38,10 @@ impl Words {
         let (has_local_date, has_year, has_literal) = (
             any_bound(|word| date::is_local(&unquoted(word))),
             any_bound(|word| is_iso_like(&unquoted(word))),
-            any_bound(|word| matches!(json::read(word), Ok(Value::Number(_) | Value::Bool(_)))),
+            any_bound(|word| {
+                json::is_too_long(word)
+                    || matches!(json::read(word), Ok(Value::Number(_) | Value::Bool(_)))
+            }),
         );
         let shown = name.map_or("the key", String::as_str);
         let warning = format!("{shown} holds strings, so the range is alphabetical");
@@ -50,19 +53,37 @@ impl Words {
         (has_literal && kind.is_some()).then_some(warning)
     }
 
-    /// Warns about an integer beyond 64 bits, if its field may hold numbers.
-    fn long_integer_warning(&self, columns: &Columns, fields: &[String]) -> Option<String> {
-        let bounds = self.from.iter().chain(&self.to).map(|word| (self.equal.len(), word));
-        self.equal.iter().enumerate().chain(bounds).find_map(|(at, word)| {
-            let column = columns.types.get(fields.get(at)?);
-            let may_hold_numbers = column.is_none_or(|column| column.kind.is_numeric());
-            (may_hold_numbers && json::is_too_long(word)).then(|| {
-                format!(
-                    "{word} exceeds 64 bits, so it is compared as a string; quote it to confirm that, or append \
-                     e0 to compare it as a rounded number"
-                )
-            })
-        })
+    /// Warns about an integer beyond 64 bits if the index is outdated, or if the integer bounds a range that has strings.
+    async fn long_integer_warning(
+        &self,
+        table: &Table<Value, JsonRecord>,
+        columns: &Columns,
+        fields: &[String],
+    ) -> Option<String> {
+        let is_long = |at: usize, word: &str| long_integer(columns, fields.get(at), word).is_some();
+        let bounds = [self.from.as_deref(), self.to.as_deref()];
+        let long_bounds = bounds.map(|word| word.map(|word| is_long(self.equal.len(), word)));
+        let has_long_bound = long_bounds.contains(&Some(true));
+        if !has_long_bound && !self.equal.iter().enumerate().any(|(at, word)| is_long(at, word)) {
+            return None;
+        }
+        // If the table can't be read, the query itself reports that.
+        if table.outdated_indexes().await.ok()?.iter().any(|index| index == fields) {
+            return Some(format!(
+                "the index on {} rounds integers beyond 64 bits, so records may be missing or out of order; {REBUILD}",
+                fields.join(",")
+            ));
+        }
+        if !has_long_bound || long_bounds.contains(&Some(false)) {
+            return None;
+        }
+        let [from, to] = bounds.map(|word| word.map(|word| Value::from(word).to_string()));
+        let strings = Self { equal: self.equal.clone(), from, to };
+        let strings = strings.apply(table.find(fields), columns, fields, json::value).ok()?;
+        let name = fields.get(self.equal.len())?;
+        let has_strings = !strings.limit(1).await.ok()?.is_empty();
+        has_strings
+            .then(|| format!("{name} holds strings too, and for those the range is alphabetical"))
     }
 }
 

@@ -56,8 +56,11 @@ impl Load {
         }
         let mut notes = Vec::new();
         let is_typed = columns.is_typed || info.is_empty();
-        let mut indexes: Vec<_> =
-            info.indexes.iter().map(|index| Indexed::of_table(&index.fields, is_typed)).collect();
+        let skipping = if is_typed { Vec::new() } else { table.outdated_indexes().await? };
+        let mut indexes = Vec::new();
+        for index in &info.indexes {
+            indexes.push(Indexed::of_table(&index.fields, !skipping.contains(&index.fields)));
+        }
         indexes.extend(search_indexes(kvs, name).await);
         let known = Known {
             types: columns.types,

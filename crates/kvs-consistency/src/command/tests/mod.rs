@@ -2,6 +2,7 @@
 
 mod level_3;
 mod level_4;
+mod level_5;
 
 use std::ops::Bound;
 use std::time::Duration;

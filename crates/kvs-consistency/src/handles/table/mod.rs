@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 
 use super::macros::handle;
 use crate::executor::{Entity, Executor};
-use crate::registry::Command;
+use crate::registry::{Command, may_be_unsupported};
 pub use query::{TableQuery, TableRow};
 
 impl Executor {
@@ -105,7 +105,7 @@ where
         loop {
             let indexes = indexes.clone();
             let info: TableInfo =
-                this.run(TableCommand::Declare { indexes: indexes.clone() }).await?;
+                this.run(TableCommand::DeclareExact { indexes: indexes.clone() }).await?;
             if info.has_ready(&indexes) {
                 return Ok(this);
             }
@@ -128,7 +128,7 @@ where
     /// Inserts or replaces a record, and returns whether the key is new.
     ///
     /// # Errors
-    /// [`Record`](TableError::Record) if the record can't be stored, for example because an indexed field is a list or
+    /// [`Record`](TableError::Record) if the record can't be stored, for example because an indexed field is an object or
     /// too long. [`NotUnique`](TableError::NotUnique) if it violates a unique index.
     pub async fn put<Q>(&self, key: &Q, record: &V) -> Result<bool, TableError>
     where
@@ -225,6 +225,53 @@ where
         this.run(TableCommand::DeclareColumns { types: types.clone() }).await
     }
 
+    /// Returns the fields of each index that was created below feature level 5. Such an index rounds integers beyond 64 bits, and
+    /// skips the lists of an untyped table. To fix that, [drop](Self::drop_index) the index and declare it again.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # use kvs_sort::table::Indexes;
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = Executor::local(Arc::new(store), Env::system());
+    /// let clubs = kvs.table::<u32, serde_json::Value>("clubs", &Indexes::new().on(["city"])).await?;
+    /// assert!(clubs.outdated_indexes().await?.is_empty());
+    /// # Ok::<(), kvs_sort::table::TableError>(()) }).unwrap();
+    /// ```
+    pub async fn outdated_indexes(&self) -> Result<Vec<Vec<String>>, TableError> {
+        let this = Self::new(self.entity.without_command());
+        match if_supported(this.run(TableCommand::OutdatedIndexes).await)? {
+            Some(outdated) => Ok(outdated),
+            None => Ok(this.info().await?.indexes.into_iter().map(|index| index.fields).collect()),
+        }
+    }
+
+    /// Returns `7` for `"7"` if [both name one record](Self::declare_columns), and otherwise `key`. Front ends put records with this
+    /// key, so that a new record is in numeric order. Below feature level 5, it always returns `key`.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// use kvs_sort::table::{Column, ColumnType, Indexes};
+    /// use serde_json::{Value, json};
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = Executor::local(Arc::new(store), Env::system());
+    /// let clubs = kvs.table::<Value, Value>("clubs", &Indexes::new().key(["id"])).await?;
+    /// clubs.declare_columns(&[("id".to_owned(), Column::declared(ColumnType::Integer))].into()).await?;
+    /// assert_eq!(clubs.canonical_key(&json!("7")).await?, json!(7));
+    /// # Ok::<(), kvs_sort::table::TableError>(()) }).unwrap();
+    /// ```
+    pub async fn canonical_key(&self, key: &K) -> Result<K, TableError> {
+        let (this, key) = (Self::new(self.entity.without_command()), TableKey::new(key)?);
+        let canonical = this.run(TableCommand::CanonicalKey { key: key.clone() }).await;
+        Ok(if_supported(canonical)?.unwrap_or(key).decode()?)
+    }
+
     /// Returns the number of records.
     pub async fn len(&self) -> Result<u64, TableError> {
         Ok(self.info().await?.len())
@@ -291,8 +338,29 @@ where
     }
 
     async fn run<A: Value>(&self, command: TableCommand) -> Result<A, TableError> {
-        Ok(self.entity.run(Command::Table(command)).await?)
+        run(&self.entity, command).await
     }
+}
+
+/// Runs a command, or its fallback if the ring is below feature level 5.
+async fn run<A: Value>(entity: &Entity, mut command: TableCommand) -> Result<A, TableError> {
+    loop {
+        let fallback = command.fallback();
+        let result = entity.run(Command::Table(command)).await.map_err(TableError::from);
+        match fallback {
+            Some(older) if is_unsupported(&result) => command = older,
+            _ => return result,
+        }
+    }
+}
+
+/// Returns whether a command of feature level 5 may have failed because the ring is below that level.
+fn is_unsupported<T>(result: &Result<T, TableError>) -> bool {
+    matches!(result, Err(TableError::Dba(error)) if may_be_unsupported(error))
+}
+
+fn if_supported<T>(result: Result<T, TableError>) -> Result<Option<T>, TableError> {
+    if is_unsupported(&result) { Ok(None) } else { result.map(Some) }
 }
 
 /// Returns a record's stored bytes.

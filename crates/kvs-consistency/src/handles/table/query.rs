@@ -12,7 +12,7 @@ use kvs_sort::table::{Find, FoundRecords, TableCommand, TableError, TableKey};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::decode;
+use super::{decode, is_unsupported, run};
 use crate::executor::{Entity, Paging};
 use crate::registry::Command;
 
@@ -54,6 +54,7 @@ pub struct TableQuery<K, V> {
     entity: Entity,
     /// The query, or the error from an argument that couldn't be encoded.
     find: Result<Find>,
+    or_digits: bool,
     limit: Option<usize>,
     types: PhantomData<fn() -> (K, V)>,
 }
@@ -73,10 +74,10 @@ where
     V: Record,
 {
     pub(super) fn new(entity: Entity, find: Find) -> Self {
-        Self { entity, find: Ok(find), limit: None, types: PhantomData }
+        Self { entity, find: Ok(find), or_digits: false, limit: None, types: PhantomData }
     }
 
-    /// Matches only records whose next index field equals `value`. 5 equals 5.0.
+    /// Matches only records whose next index field equals `value`. 5 equals 5.0, and integers of any size are exact.
     pub fn equal(self, value: impl Serialize) -> Self {
         self.with(|find| find.equal(&value))
     }
@@ -85,6 +86,28 @@ where
     /// numbers.
     pub fn range<T: Serialize>(self, bounds: impl RangeBounds<T>) -> Self {
         self.with(|find| find.range(bounds))
+    }
+
+    /// Lets each integer beyond 64 bits in an index query also match as a string of its digits, which is how imports store it.
+    /// Numbers sort before strings. Below feature level 5, only the strings match.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # use kvs_sort::table::Indexes;
+    /// use serde_json::{Value, json};
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = Executor::local(Arc::new(store), Env::system());
+    /// let cards = kvs.table::<u32, Value>("cards", &Indexes::new().on(["serial"])).await?;
+    /// cards.put(&1, &json!({ "serial": u128::MAX.to_string() })).await?;
+    /// assert_eq!(cards.find(["serial"]).equal(u128::MAX).or_digits().await?.len(), 1);
+    /// # Ok::<(), kvs_sort::table::TableError>(()) }).unwrap();
+    /// ```
+    pub fn or_digits(self) -> Self {
+        Self { or_digits: true, ..self }
     }
 
     /// Returns the results in descending order.
@@ -114,7 +137,7 @@ where
             return Ok((Vec::new(), None));
         }
         let find = self.find?.limit(Paging::of(self.limit.unwrap_or(usize::MAX)).items());
-        let page = self.entity.run(Command::Table(TableCommand::Find(find))).await;
+        let page = run(&self.entity, TableCommand::find(find, self.or_digits)).await;
         let FoundRecords { records, next } = page?;
         let records = records.into_iter().map(row).collect::<Result<_, _>>()?;
         Ok((records, next.map(|Bytes(next)| next)))
@@ -125,21 +148,28 @@ where
     /// On a cluster, the stream reads one snapshot; see [`Feed::all`](crate::Feed::all). In an embedded store, each
     /// page is a snapshot.
     pub fn stream(self) -> BoxStream<'static, TableRow<K, V>, TableError> {
-        let Self { entity, find, limit, .. } = self;
+        let Self { entity, find, or_digits, limit, .. } = self;
         let paging = limit.map_or(Paging::FIRST, Paging::of);
         let first = (find, paging, limit.unwrap_or(usize::MAX));
         stream::lazy_pages(first, move |(find, mut paging, left)| {
             let entity = entity.clone();
             Box::pin(async move {
                 let find = find?.limit(paging.items());
-                let query = Command::Table(TableCommand::Find(find.clone()));
+                let mut command = TableCommand::find(find.clone(), or_digits);
                 let is_last =
                     |page: &FoundRecords| page.next.is_none() || page.records.len() >= left;
-                let page = match entity.rows() {
-                    Some(_) => entity.run(query).await,
-                    None => paging.read(&entity, query, is_last).await,
+                let page: FoundRecords = loop {
+                    let (fallback, query) = (command.fallback(), Command::Table(command));
+                    let page = match entity.rows() {
+                        Some(_) => entity.run(query).await,
+                        None => paging.read(&entity, query, is_last).await,
+                    };
+                    let page = page.map_err(TableError::from);
+                    match fallback {
+                        Some(older) if is_unsupported(&page) => command = older,
+                        _ => break page?,
+                    }
                 };
-                let page: FoundRecords = page?;
                 let more = left.saturating_sub(page.records.len());
                 let next = page.next.filter(|_| more > 0);
                 let next = next.map(|after| (Ok(find.after(after)), paging.longer(), more));

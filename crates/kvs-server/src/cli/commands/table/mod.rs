@@ -141,7 +141,8 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
             };
             let table = declare(&kvs, &name, &indexes, out).await?;
             let is_typed = table.columns().await?.unwrap_or_default().is_typed;
-            report_gaps(&table, Indexed::of_table(&fields, is_typed), out).await?;
+            let covers_lists = is_typed || !table.outdated_indexes().await?.contains(&fields);
+            report_gaps(&table, Indexed::of_table(&fields, covers_lists), out).await?;
             out.quiet(&json!({ "index": fields }))
         }
         TableCommand::Status { name } => {

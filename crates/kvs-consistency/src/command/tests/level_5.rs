@@ -1,0 +1,20 @@
+//! The commands of feature level 5.
+
+use kvs_core::entity::operation::Since;
+
+use super::*;
+
+#[test]
+fn table_commands_have_a_stable_encoding() {
+    let find = Find::all().limit(1);
+    for (command, bytes) in [
+        (TableCommand::DeclareExact { indexes: Indexes::new() }, &[19, 0, 0][..]),
+        (TableCommand::FindExact { find, or_digits: true }, &[20, 0, 0, 0, 0, 0, 0, 1, 1]),
+        (TableCommand::OutdatedIndexes, &[21]),
+        (TableCommand::CanonicalKey { key: TableKey::new(&true).unwrap() }, &[22, 2, 1, 1]),
+    ] {
+        let command = Command::Table(command);
+        assert_eq!(command.to_bytes().unwrap(), [&[1, 13], bytes].concat());
+        assert_eq!(command.since(), Since::Level5);
+    }
+}
