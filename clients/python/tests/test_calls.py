@@ -4,6 +4,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from itertools import chain
 from typing import Any
+from urllib.parse import quote
 
 import httpx
 import pytest
@@ -131,12 +132,13 @@ def test_tables(kvs: Kvs, name: str) -> None:
     assert typed.info()["key"] == ["id"]
 
 
-def test_a_skipped_list_is_logged_once(kvs: Kvs, name: str, caplog: pytest.LogCaptureFixture) -> None:
+def test_an_untyped_table_indexes_lists(kvs: Kvs, name: str, caplog: pytest.LogCaptureFixture) -> None:
     table = kvs.table(name)
     table.create(indexes=[["teams.id"]])
     for key in (1, 2):
         assert table.put(key, {"teams": [{"id": 1}]})
-    assert caplog.text.count("teams.id is inside a list") == 1
+    assert [row["key"] for row in table.find(["teams.id"], equal=[1])] == [1, 2]
+    assert "inside a list" not in caplog.text
 
 
 def test_search(kvs: Kvs, name: str) -> None:
@@ -234,6 +236,17 @@ def test_any_text_is_an_idempotency_key(board: Board) -> None:
     for key in ("", "\ud800", "k" * 256, "é" * 43):
         with pytest.raises(InvalidError):
             board.clear(idempotency_key=key)
+
+
+def test_a_key_with_percent_counts_once_after_the_typescript_client(board: Board, urls: list[str]) -> None:
+    url = f"{urls[0]}/v1/boards/{quote(board.name, safe='')}/members/a"
+    headers = {"Idempotency-Key": '"50%"', "Idempotency-Alias": '"50%"'}
+    first = httpx.post(
+        url, json={"mode": "add", "score": 1}, headers=headers, auth=("", PASSWORD), timeout=60
+    )
+    assert first.json()["score"] == [1]
+    assert board.add("a", 1, idempotency_key="50%")["score"] == [1]
+    assert board.add("a", 1, idempotency_key="50%25")["score"] == [2]
 
 
 def test_any_text_is_a_member(board: Board) -> None:

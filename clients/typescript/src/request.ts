@@ -3,7 +3,7 @@
 import { randomId, stringifyJson } from "./encoding.js";
 import { invalid, type KvsError, messageOf } from "./error.js";
 import { routes } from "./generated.js";
-import type { KvsOptions, Optional, PageOptions, Schemas, WriteOptions } from "./types.js";
+import type { Optional, PageOptions, Schemas, WriteOptions } from "./types.js";
 
 export type OperationId = keyof typeof routes;
 export type Query<Id extends OperationId> = Optional<Schemas["Operations"][Id]["query"]>;
@@ -37,7 +37,7 @@ export function buildRequest<Id extends OperationId>(
   id: Id,
   args: Arguments<Id>,
   options: Options,
-  { db, escapePercent = false }: KvsOptions,
+  db?: number,
 ): Request {
   const { method, path: template, isWrite, isCacheable } = routes[id];
   const names = [...(args.path ?? [])];
@@ -50,9 +50,7 @@ export function buildRequest<Id extends OperationId>(
   const query = searchParams({ ...args.query, db, max_age });
 
   const idempotencyKey = isWrite && !args.isRead ? (options.idempotencyKey ?? randomId()) : undefined;
-  const headers = new Headers(
-    idempotencyKey === undefined ? {} : { "idempotency-key": keyHeader(idempotencyKey, escapePercent) },
-  );
+  const headers = new Headers(idempotencyKey === undefined ? {} : keyHeaders(idempotencyKey));
   try {
     for (const [name, value] of Object.entries(args.headers ?? {})) if (value !== undefined) headers.set(name, value);
   } catch (error) {
@@ -70,16 +68,19 @@ export function searchParams(parameters: object): URLSearchParams {
   return query;
 }
 
-/** Escapes an idempotency key that a header can't hold, as the Python client does. The quotes preserve spaces at its ends. */
-function keyHeader(key: string, escapePercent: boolean): string {
-  const encoded = key.replace(/%|[^ -~\p{Surrogate}]/gu, encodeURIComponent);
-  // Escaping `%` must not make a valid key too long.
-  const escaped = /[^ -~]/.test(key) || (escapePercent && encoded.length <= 255) ? encoded : key;
+/**
+ * Escapes an idempotency key that a header can't hold, as the Python client does. The quotes preserve spaces at its ends.
+ *
+ * That client also escapes `%` in other keys. Retries must survive an upgrade, so both keep their spelling, and send the same alias.
+ */
+function keyHeaders(key: string): Record<string, string> {
+  const escaped = /[^ -~]/.test(key) ? key.replace(/%|[^ -~\p{Surrogate}]/gu, encodeURIComponent) : key;
   if (!/^[ -~]{1,255}$/.test(escaped))
     throw invalid(
       "an idempotency key must be text of 1 to 255 bytes, where a byte outside printable ASCII counts as 3",
     );
-  return `"${escaped}"`;
+  const headers = { "idempotency-key": `"${escaped}"` };
+  return escaped === key && key.includes("%") ? { ...headers, "idempotency-alias": `"${key}"` } : headers;
 }
 
 /** `fetch` resolves `.` and `..` even if they are escaped, which would address another route. */

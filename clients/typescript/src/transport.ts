@@ -72,7 +72,7 @@ export class Transport {
       throw new KvsError("forbidden", `a read token doesn't allow ${id}; call it from your backend`);
     const { signal, timeoutMs = this.#options.timeoutMs } = options;
     checkTimeout(timeoutMs);
-    const request = buildRequest(id, args, options, this.#options);
+    const request = buildRequest(id, args, options, this.#options.db);
     const uploadMs = (request.body?.size ?? 0) * UPLOAD_MS_PER_BYTE;
     const attemptMs = (this.#options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS) + uploadMs;
     const start = performance.now();

@@ -21,8 +21,6 @@ export interface KvsOptions {
   token?: string | (() => string | Promise<string>) | undefined;
   /** The database, 0 to 15. */
   db?: number | undefined;
-  /** Escapes `%` in idempotency keys as the Python client does. A retry needs the same setting as its first attempt. */
-  escapePercent?: boolean | undefined;
   /**
    * The limit for a call with all its retries. The default is 30 s, plus 4 s per MiB sent, plus a minute if the
    * call must wait for an earlier attempt to release its idempotency key.

@@ -190,12 +190,13 @@ test("any text is an idempotency key, with the same bytes as in Python", async (
   same((await board.add("a", 1, { idempotencyKey: "%".repeat(255) })).score, [2]);
 });
 
-test("escapePercent sends a key as Python does, and keeps similar keys apart", async () => {
-  // Python sends "50%" as these bytes.
-  await (await declared("percent")).add("a", 1, { idempotencyKey: "50%25" });
-  const board = client({ escapePercent: true }).board("percent");
-  for (const [at, idempotencyKey] of ["50%", "50%25", "ë", "%C3%AB", "%".repeat(255)].entries())
-    same((await board.add("a", 1, { idempotencyKey })).score, [at + 1]);
+test("a key with % counts once after the Python client has sent it", async () => {
+  const board = await declared("percent");
+  const headers = { authorization: `Bearer ${PASSWORD}`, "idempotency-key": '"50%25"', "idempotency-alias": '"50%"' };
+  const body = stringifyJson({ mode: "add", score: 1 });
+  await (await fetch(`${cluster.urls[0]}/v1/boards/percent/members/a`, { method: "POST", headers, body })).text();
+  same(await board.len(), 1);
+  same((await board.add("a", 1, { idempotencyKey: "50%" })).score, [1]);
 });
 
 test("any text is a member that can be submitted, read and erased", async () => {

@@ -93,13 +93,19 @@ def portable(name: str) -> str:
     return name
 
 
-def key_header(key: str) -> str:
-    """Escapes an idempotency key, because a header can't hold every character. The node strips the quotes."""
+def key_headers(key: str) -> dict[str, str]:
+    """Escapes an idempotency key, because a header can't hold every character. The node strips the quotes.
+
+    The TypeScript client doesn't escape `%` in printable ASCII. Retries must survive an upgrade, so both
+    keep their spelling, and send the same alias.
+    """
     escaped = quote(utf8(key), safe=string.punctuation.replace("%", " "))
-    if len(escaped) > KEY_BYTES_MAX and key.isascii() and key.isprintable():
+    if escaped == key or not (key.isascii() and key.isprintable()):
+        return {"Idempotency-Key": f'"{escaped}"'}
+    if len(escaped) > KEY_BYTES_MAX:
         # Escaping `%` must not make a valid key too long.
         escaped = key
-    return f'"{escaped}"'
+    return {"Idempotency-Key": f'"{escaped}"', "Idempotency-Alias": f'"{key}"'}
 
 
 def to_json(value: object) -> bytes:

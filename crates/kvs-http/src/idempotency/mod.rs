@@ -7,16 +7,18 @@
 //! The keys of administrative requests stay in the node's [`memory`].
 //!
 //! [`digest`] tells whether a retry has the same body as the first request, and [`attempts`] whether that request is still running.
+//! [`spelling`] lets two clients share a key that they escape differently.
 
 pub(super) mod attempts;
 pub(super) mod claim;
 mod digest;
 pub(super) mod memory;
+pub(super) mod spelling;
 
 use axum::body::{Body, to_bytes};
 use axum::extract::FromRequestParts;
-use axum::http::StatusCode;
 use axum::http::request::Parts;
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kvs::entities::Bytes;
 use kvs::env::uncancelled;
@@ -75,10 +77,20 @@ fn key_text(parts: &Parts) -> ApiResult<Option<&[u8]>> {
     if values.next().is_some() {
         return Err(ApiError::bad_request("Idempotency-Key is given twice; nothing was done"));
     }
-    // The IETF draft puts the key in quotes, and most clients don't.
+    Ok(Some(unquoted(value)))
+}
+
+/// The IETF draft puts a key in quotes, and most clients don't.
+fn unquoted(value: &HeaderValue) -> &[u8] {
     match value.as_bytes() {
-        [b'"', text @ .., b'"'] | text => Ok(Some(text)),
+        [b'"', text @ .., b'"'] | text => text,
     }
+}
+
+/// Returns the name of the entity that stores the request's claim or alias.
+fn scope(parts: &mut Parts) -> String {
+    let name = path_name(parts).or_else(|| parameter(&parts.uri, "key").map(String::from));
+    name.filter(|name| !name.is_empty()).unwrap_or_else(|| NO_NAME.to_owned())
 }
 
 impl Describe for RequestKey {
@@ -142,10 +154,8 @@ impl WriteRoute {
             return Ok(Some(Claim::in_memory(sent.admin_slot(app, &meaning), is_repeatable)));
         }
         let Store(kvs) = Store::from_request_parts(parts, app).await?;
-        let name = path_name(parts).or_else(|| parameter(&parts.uri, "key").map(String::from));
-        let name = name.as_deref().filter(|name| !name.is_empty()).unwrap_or(NO_NAME);
         let request = KeyedRequest::new(sent.key.request(&arguments), Some(meaning.as_slice()));
-        Ok(Some(Claim::new(&kvs, name, request, is_repeatable)))
+        Ok(Some(Claim::new(&kvs, &scope(parts), request, is_repeatable)))
     }
 
     /// Returns the same bytes for URLs that differ only in their escapes, in the order of their parameters, or in `db=0`.
