@@ -1,6 +1,7 @@
 //! Commands on one member's entries in all periods: listing them, changing their data and erasing them.
 
 use kvs_core::entity::operation::OperationError;
+use kvs_core::internal::staging::Staged;
 use kvs_core::limits::{MEMBER_LENGTH, at_most};
 use kvs_core::{Batch, Result};
 use serde::{Deserialize, Serialize};
@@ -81,6 +82,7 @@ impl Board<'_> {
             None => self.filled_periods().await?,
         };
         let (mut found, mut batch, mut changed) = (Found::default(), Batch::new(), 0);
+        let builds = Staged::all(self.rows).await?;
         for period in periods {
             let mut standings = Standings::new(self, &period);
             let Some(record) = standings.get(member).await? else { continue };
@@ -93,6 +95,11 @@ impl Board<'_> {
                     Record { data: data.clone(), ..record },
                 );
                 standings.finish(&mut batch).await?;
+                // The replacement of a closed period notices only a new revision, and would overwrite this data.
+                if self.describe(&period).is_closed && self.is_being_replaced(&period, &builds) {
+                    let revision = period.revision.saturating_add(1);
+                    self.put_summary(Summary { revision, ..period }, &mut batch)?;
+                }
             }
         }
         if changed > 0 {

@@ -106,6 +106,12 @@ impl Board<'_> {
         }
     }
 
+    /// Returns whether one of the board's `builds` is staging new entries for `period`.
+    pub(super) fn is_being_replaced(&self, period: &Summary, builds: &[Staged]) -> bool {
+        let prefix = self.period_key(period.kind, period.index);
+        builds.iter().any(|it| it.renewed_ms.is_some() && it.rows.start.starts_with(&prefix))
+    }
+
     /// Returns the period that `new` replaces, if it is still as the replacement expects.
     async fn replaced(
         &self,

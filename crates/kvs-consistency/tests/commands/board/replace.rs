@@ -47,6 +47,25 @@ async fn only_a_change_of_the_same_period_conflicts() {
 }
 
 #[tokio::test]
+async fn a_change_of_data_in_the_period_conflicts() {
+    let board =
+        Fixture::new().declare(Rules::default().periods([Cycle::Season, Cycle::AllTime])).await;
+    fill(&board, 2).await;
+    let closed = board.period(board.close_season().await.unwrap().id);
+
+    let new = reverse(&closed, 2).await;
+    board.period(Period::ALL_TIME).set_data("0", "elsewhere").await.unwrap();
+    new.finish().await.unwrap();
+    board.set_data("0", "afterwards").await.unwrap();
+    assert_eq!(closed.top(0).await.unwrap().revision, 1);
+
+    let new = reverse(&closed, 2).await;
+    board.set_data("0", "Ann").await.unwrap();
+    assert!(new.finish().await.unwrap_err().is_conflict());
+    assert_eq!(closed.top(1).await.unwrap().entries[0].data, b"Ann");
+}
+
+#[tokio::test]
 async fn a_rewind_fails_the_replacement() {
     let f = Fixture::new();
     let board = f.declare(Rules::default().periods([Cycle::Daily])).await;
