@@ -110,8 +110,8 @@ export class Board<M = string> {
   }
 
   /**
-   * Keeps the better of the stored score and this one. Each period's result has the replaced data as `displaced`,
-   * and `keep_displaced` if a closed period may still have that data.
+   * Keeps the better of the stored score and this one. Each period's result has the replaced data as `displaced`.
+   * Don't delete what that data points to if the result has `keep_displaced`, because a closed period may still have it.
    */
   best(member: string, score: Score, options?: SubmitOptions): Promise<Schemas["SubmitResult"]> {
     return this.submit("best", member, score, options);

@@ -79,7 +79,7 @@ pub struct Submitted<S = Vec<Number>> {
     #[serde(skip)]
     pub displaced: Option<Vec<u8>>,
     /// Whether a closed period may still have the `displaced` data, so that you must keep what it points to. This assumes that
-    /// each score is submitted with `best` and with data of its own, such as a replay id.
+    /// each score is submitted once, with `best` and with data of its own, such as a replay id.
     #[serde(skip)]
     pub keep_displaced: bool,
 }

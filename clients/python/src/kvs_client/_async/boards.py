@@ -107,8 +107,8 @@ class AsyncBoard(AsyncHandle):
     ) -> types.SubmitResult:
         """Keeps the better of the stored score and this one.
 
-        Each period's result has the replaced data as `displaced`, and `keep_displaced` if a closed period may
-        still have that data.
+        Each period's result has the replaced data as `displaced`. Don't delete what that data points to if
+        the result has `keep_displaced`, because a closed period may still have it.
         """
         return await self.submit("best", member, score, data=data, idempotency_key=idempotency_key)
 
