@@ -300,11 +300,11 @@ season:1        2  closed, revision 2
 
 #[test]
 fn a_size_limit_is_added_and_removed() {
-    race().play(
+    let store = race();
+    store.kvs("board rank race bob --shared").prints("2\n");
+    store.kvs("board alter race --limit 1").noted("deleted by the lower keep or limit: 6");
+    store.play(
         r#"
-> board rank race bob --shared
-2
-> board alter race --limit 1
 > board page race
 rank  member  points  seconds
    1  ann         10        1
@@ -320,6 +320,13 @@ all           2         1
 }
 
 #[test]
+fn lowering_keep_warns_of_the_deleted_entries() {
+    let store = race();
+    store.play("> board close race 1\n> board close race 2\n> board alter race --keep 2\n");
+    store.kvs("board alter race --keep 1").noted("deleted by the lower keep or limit: 4");
+}
+
+#[test]
 fn a_retry_on_many_boards_applies_only_what_is_missing() {
     let store = Store::new();
     let lines =
@@ -330,6 +337,9 @@ fn a_retry_on_many_boards_applies_only_what_is_missing() {
     store.kvs("board submit-many add broken").failed(1, "line 2");
     let first = store.kvs("board submit-many add goal --id goal").failed(1, "1 of 2 boards failed");
     assert!(first.text().starts_with("g/1  applied\ng/2  refused"), "{first:?}");
+    store
+        .kvs("board correct-many add goal --periods week:-1 --id var")
+        .failed(1, "relative period");
     store.play(
         r#"
 > board declare g/2 --columns xp

@@ -1,8 +1,9 @@
 //! Corrections, erasure, and changes to data and rules.
 
 use kvs::CallOptions;
-use kvs::board::{Alteration, Correction, Period, Submission};
+use kvs::board::{Alteration, BoardInfo, Correction, Period, Submission};
 use kvs_frontend::error::Result;
+use kvs_frontend::message::note;
 use kvs_frontend::types::board::{Update, query, reply};
 use kvs_terminal::Output;
 use serde_json::json;
@@ -36,10 +37,30 @@ pub(super) async fn run(command: AmendCommand, target: &Target, out: &mut Output
         AmendCommand::Alter { name, keep, limit, league } => {
             let mut alteration = Alteration::default();
             (alteration.keep, alteration.limit, alteration.league) = (keep, limit, league.into());
-            let altered = query::board(entities, name, None).raw().alter(alteration).await?;
+            let board = query::board(entities, name, None).raw();
+            // A user who may only write gets no warning.
+            let before = board.info().await.ok().flatten();
+            let altered = board.alter(alteration).await?;
+            if let Some(count @ 1..) = before.map(|info| deleted_entries(&info, &alteration)) {
+                let warning =
+                    format!("warning: entries deleted by the lower keep or limit: {count}");
+                note(&warning, out.is_json());
+            }
             out.quiet(&json!({ "altered": altered }))
         }
     }
+}
+
+/// Counts the entries of a board that lie beyond the new `keep` or `limit`.
+fn deleted_entries(board: &BoardInfo, alteration: &Alteration) -> u64 {
+    let keep = alteration.keep.map_or(usize::MAX, |keep| keep as usize);
+    let limit = alteration.limit.flatten().unwrap_or(u64::MAX);
+    let kinds = board.periods.chunk_by(|one, other| one.id.kind() == other.id.kind());
+    let deleted = kinds.filter_map(<[_]>::split_first).map(|(open, closed)| {
+        let dropped: u64 = closed.iter().skip(keep).map(|period| period.members).sum();
+        open.members.saturating_sub(limit) + dropped
+    });
+    deleted.sum()
 }
 
 pub(super) fn correction_of(

@@ -53,6 +53,9 @@ async fn apply(
     let (total, errors) =
         (updates.len(), Vec::from_iter(updates.into_iter().filter_map(|it| it.result.err())));
     let advice = match options.idempotency_key {
+        Some(_) if has_relative_period(&update) => {
+            "repeating the command applies only what is missing, but a relative period may mean another one by then"
+        }
         Some(_) => "repeating the command applies only what is missing",
         None => "without --id, repeating the command applies the others twice",
     };
@@ -61,6 +64,13 @@ async fn apply(
     {
         Some(error) => Err(Failure::Incomplete { what, source: Some(Box::new(error.into())) }),
         None => Ok(()),
+    }
+}
+
+fn has_relative_period(update: &Update) -> bool {
+    match update {
+        Update::Submit(_, period) => period.is_some_and(|period| period.is_relative()),
+        Update::Correct(correction) => correction.periods.iter().any(|period| period.is_relative()),
     }
 }
 
