@@ -140,17 +140,41 @@ async fn a_retry_may_spell_its_url_differently() {
 }
 
 #[tokio::test]
+async fn requests_with_one_alias_share_the_first_key() {
+    let (_directory, at) = node().await;
+    for (text, alias, eid) in [
+        ("50%25", "50%", 1),
+        ("50%", "50%", 1),
+        ("50%2525", "50%25", 2),
+        // A client of 0.1.2 sends no alias, before or after one that does.
+        ("50%25", "", 1),
+        ("60%", "", 3),
+        ("60%", "60%", 3),
+        ("60%25", "60%", 3),
+    ] {
+        let mut headers = key(text);
+        if !alias.is_empty() {
+            headers += &format!("Idempotency-Alias: \"{alias}\"\r\n");
+        }
+        let (_, _, body) = ask(&at, "post", "/v1/feeds/orders", &headers, "two").await;
+        assert_eq!(body.trim(), format!(r#"{{"eid":{eid}}}"#), "{headers}");
+    }
+}
+
+#[tokio::test]
 async fn a_retry_may_spell_its_record_differently() {
     let (_directory, at) = node().await;
     expect(&at, ("put", "/v1/tables/t", "", "{}"), 204, "").await;
-    for (text, body, status) in [
-        ("a", r#"{"b":1.0,"a":2}"#, 201),
-        ("a", r#"{ "a": 2, "b": 1 }"#, 201),
-        ("a", r#"{"a":3}"#, 422),
-        ("b", r#"{"a":3}"#, 200),
-        ("a", r#"{"a":3}"#, 422),
+    for (text, body, status, expected) in [
+        ("a", r#"{"b":1.0,"a":2}"#, 201, ""),
+        ("a", r#"{ "a": 2, "b": 1 }"#, 201, ""),
+        ("a", r#"{"a":3}"#, 422, r#""changed":"no""#),
+        ("b", r#"{"a":3}"#, 200, ""),
+        ("a", r#"{"b":1.0,"a":2}"#, 201, ""),
+        ("a", r#"{"a":2,"b":1}"#, 422, r#""changed":"unknown""#),
+        ("a", r#"{"a":3}"#, 422, r#""changed":"unknown""#),
     ] {
-        expect(&at, ("put", "/v1/tables/t/records/1", &key(text), body), status, "").await;
+        expect(&at, ("put", "/v1/tables/t/records/1", &key(text), body), status, expected).await;
     }
 }
 
