@@ -72,7 +72,8 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if a member is down or supports no higher level; others if there is no consensus.
+    /// [`ProposeError::Refused`] if a member is down or supports no higher level; others during a replacing restore, or if there is
+    /// no consensus.
     #[boxed]
     pub async fn upgrade(&self) -> Result<Arc<Layout>, ProposeError> {
         let client = PeerClient::new(&self.transport, &self.membership);
@@ -80,6 +81,10 @@ impl Node {
         for _ in 0..ATTEMPTS_MAX {
             let mut target = Level::LATEST;
             if layout.level() < target {
+                // A restore chooses its guarantees when it begins.
+                if let Some(restore) = self.restore().filter(|it| !it.is_interrupted()) {
+                    return Err(ProposeError::NotNow(restore.to_string()));
+                }
                 let others = layout.members().values().filter(|member| member.id != self.id);
                 let current = layout.level();
                 let levels =

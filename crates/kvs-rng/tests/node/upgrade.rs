@@ -30,3 +30,14 @@ async fn a_ring_never_starts_below_the_oldest_served_level() {
     let machines = cluster_with(2, (2, 2, 1), |_, config| config.level = Level::BASE).await;
     assert_eq!(machines.iter().map(level).collect::<Vec<_>>(), [Level::OLDEST_SERVED; 2]);
 }
+
+#[tokio::test]
+async fn the_level_does_not_rise_during_a_restore() {
+    let machines = cluster_with(2, (2, 2, 1), |_, config| config.level = Level::V4).await;
+    let node = machines[0].node();
+    node.begin_restore(7, "ann", false).await.unwrap();
+    let refusal = node.upgrade().await.unwrap_err().to_string();
+    assert!(refusal.contains("during a restore by ann"), "{refusal}");
+    node.finish_restore(7).await.unwrap();
+    assert_eq!(node.upgrade().await.unwrap().level(), Level::LATEST);
+}
