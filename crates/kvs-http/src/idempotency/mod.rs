@@ -159,13 +159,14 @@ impl WriteRoute {
     }
 
     /// Returns the same bytes for URLs that differ only in their escapes, in the order of their parameters, or in `db=0`.
+    /// A claim is stored in its database and moves with the keys, so only an administrative request includes another `db`.
     fn canonical_url(self, parts: &mut Parts) -> Vec<u8> {
         let path: Vec<String> = match path_names(parts) {
             Ok(names) => names.iter().map(|(_, name)| name.to_owned()).collect(),
             Err(_) => return format!("{} {}", parts.method, parts.uri).into_bytes(),
         };
         let mut parameters: Vec<_> = query(&parts.uri).collect();
-        parameters.retain(|(name, value)| name != "db" || value != "0");
+        parameters.retain(|(name, value)| name != "db" || self.is_admin && value != "0");
         // The sort is stable, because the order of one parameter's values may matter.
         parameters.sort_by(|(one, _), (other, _)| one.cmp(other));
         serde_json::json!([self.id, path, parameters]).to_string().into_bytes()

@@ -140,6 +140,18 @@ async fn a_retry_may_spell_its_url_differently() {
 }
 
 #[tokio::test]
+async fn a_retry_may_name_the_database_that_its_key_has_moved_to() {
+    let (kvs, target) = (kvs::Kvs::memory(), kvs::Database::new(1).unwrap());
+    let at = serve(app(&kvs), None);
+    expect(&at, ("put", "/v1/tables/t", &key("a"), "{}"), 204, "").await;
+    let replies = kvs::internal::StoredReplies::of(kvs.entities()).await.unwrap().unwrap();
+    replies.copy_to(b"t", target).await.unwrap();
+    expect(&at, ("put", "/v1/tables/t?db=1", &key("a"), "{}"), 204, "").await;
+    // The retry got the stored response, and created nothing.
+    expect(&at, ("get", "/v1/names/t?db=1", "", ""), 404, "").await;
+}
+
+#[tokio::test]
 async fn requests_with_one_alias_share_the_first_key() {
     let (_directory, at) = node().await;
     for (text, alias, eid) in [
