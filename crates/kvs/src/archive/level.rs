@@ -1,22 +1,15 @@
-//! Refuses to restore data that the ring's feature level doesn't allow.
+//! Finds the feature level that an archive needs.
 //!
 //! The data decides, so an archive of a newer ring loads unless it uses a newer format. A ring below level 5 skips the stored replies.
 
-use std::path::Path;
-
 use kvs_core::Database;
 use kvs_sort::internal::{Level4Rows, is_level_5_table};
-
-use super::ArchiveError;
-use super::plan::Plan;
-use crate::error::Result;
-use crate::kvs::{Kvs, Mode};
 
 /// The feature level that the entities of an archive need.
 #[derive(Default)]
 pub(super) struct NeededLevel {
     /// The highest level above 3, and the stored name of the first entity that needs it.
-    highest: Option<(u64, Vec<u8>)>,
+    highest: Option<(u16, Vec<u8>)>,
     leagues: Level4Rows,
 }
 
@@ -34,41 +27,15 @@ impl NeededLevel {
             self.highest = Some((level, name.to_vec()));
         }
     }
-}
 
-impl Kvs {
-    /// Fails if a node of the ring may be unable to read the selected keys.
-    #[kvs_macros::boxed]
-    pub(super) async fn check_level(&self, path: &Path, plan: &Plan) -> Result<()> {
-        let Some((needed, stored)) = &plan.level.highest else { return Ok(()) };
-        let has_level = match &self.mode {
-            Mode::Embedded { .. } => true,
-            #[cfg(feature = "cluster")]
-            Mode::Cluster { node, .. } => {
-                use crate::cluster::Level;
-                node.has_level(if *needed == 4 { Level::V4 } else { Level::V5 })
-            }
-            #[cfg(feature = "client")]
-            Mode::Client(servers) => match servers.ring_status().await {
-                // The server of an embedded store reports no level.
-                Ok(status) => serde_json::from_str::<serde_json::Value>(&status)
-                    .ok()
-                    .and_then(|status| status.get("level")?.as_u64())
-                    .is_none_or(|level| level >= *needed),
-                Err(error) if error.is_retryable() => return Err(error.into()),
-                // A user who may not read the status can still restore.
-                Err(_) => true,
-            },
-        };
-        if has_level {
-            return Ok(());
-        }
+    /// Returns why a ring at the level `available` can't have the entities.
+    pub(super) fn refusal(&self, available: u16) -> Option<String> {
+        let (needed, stored) = self.highest.as_ref().filter(|(needed, _)| *needed > available)?;
         let (database, name) = Database::split(stored);
-        let problem = format!(
+        Some(format!(
             "the key {:?} in database {database} needs feature level {needed}; run `kvs ring upgrade` first",
             String::from_utf8_lossy(name)
-        );
-        Err(ArchiveError::Refused { path: path.to_owned(), problem }.into())
+        ))
     }
 }
 
@@ -77,6 +44,8 @@ mod tests {
     use kvs_sort::board::{Cycle, League, Rules};
 
     use super::*;
+    use crate::Kvs;
+    use crate::archive::plan::Plan;
     use crate::archive::read::ArchiveReader;
     use crate::archive::selection::{Keys, Selection};
 

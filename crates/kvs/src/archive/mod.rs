@@ -30,6 +30,7 @@ mod orphans;
 mod output;
 mod part;
 mod plan;
+mod preflight;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod protocol;
 mod read;
@@ -81,7 +82,7 @@ pub enum ArchiveError {
         /// The operating system's error.
         source: std::io::Error,
     },
-    /// The file is not an archive, is truncated or altered, or needs a newer release or feature level. Nothing was loaded.
+    /// The file is not an archive, is truncated or altered, or doesn't fit this release or ring. Nothing was loaded.
     #[error("archive {} is refused: {problem}; nothing was loaded", path.display())]
     Refused {
         /// The archive's path.

@@ -32,6 +32,8 @@ pub(super) struct Plan {
     pub(super) users: Option<Vec<u8>>,
     /// Whether the selected keys include the Redis settings.
     pub(super) has_redis_settings: bool,
+    /// Whether any selected key is one that a move of database 0 takes along.
+    pub(super) has_movable_keys: bool,
     pub(super) level: NeededLevel,
     #[cfg(feature = "search")]
     pub(super) index_keys: super::index_keys::IndexKeys,
@@ -51,6 +53,7 @@ impl Plan {
             selection,
             users: None,
             has_redis_settings: false,
+            has_movable_keys: false,
             level: NeededLevel::default(),
             #[cfg(feature = "search")]
             index_keys: Default::default(),
@@ -126,6 +129,8 @@ impl Visitor for Plan {
                 if clustering.is_empty() {
                     self.databases.insert(Database::of(name));
                     self.has_redis_settings |= name == crate::internal::RedisSettings::NAME;
+                    self.has_movable_keys = self.has_movable_keys
+                        || Database::of(name).is_zero() && !is_directory(value);
                     self.end_directory()?;
                     let needs_chunks = self.selection.is_partial() && is_directory(value);
                     self.directory = needs_chunks.then(Vec::new);

@@ -161,7 +161,7 @@ impl Kvs {
             let (path, what) = (path.to_owned(), plan.selection.to_string());
             return Err(ArchiveError::NotFound { path, what }.into());
         }
-        store.check_level(path, &plan).await?;
+        store.preflight(path, &plan, options.replace).await?;
         #[cfg(feature = "search")]
         if !options.replace {
             store.drop_displaced_indexes(path, &plan).await?;

@@ -1,5 +1,6 @@
-//! Transactions in databases that aren't open.
+//! Transactions and restores in databases that aren't open.
 
+use kvs::archive::RestoreOptions;
 use kvs::cluster::DatabaseState;
 use kvs::{CallOptions, Database, Kvs};
 
@@ -46,5 +47,25 @@ async fn a_key_of_an_import_can_be_copied_to_another_database_but_not_moved() {
     let error = step.rename("wallet", target).await.unwrap_err().to_string();
     assert!(error.contains("finish the import first"), "{error}");
     drop(step);
+    kvs.shutdown().await;
+}
+
+#[tokio::test]
+async fn keys_from_before_a_move_are_not_restored_into_the_closed_database() {
+    let temp = tempfile::tempdir().unwrap();
+    let (kvs, path) = (start_node(temp.path()).await, temp.path().join("backup.zip"));
+    kvs.increment("wallet", 100).await.unwrap();
+    kvs.database(ONE).increment("wallet", 7).await.unwrap();
+    kvs.save(&path, |_| {}).await.unwrap();
+    set_database_0(&kvs, DatabaseState::Moved { to: ONE }).await;
+
+    let (all, one) = (RestoreOptions::default(), RestoreOptions::default().name("wallet"));
+    for options in [&all, &one, &one.clone().replace(true)] {
+        let error = kvs.restore(&path, options, |_| {}).await.unwrap_err().to_string();
+        assert!(error.contains("has moved to database 1"), "{error}");
+    }
+    kvs.database(ONE).restore(&path, &one, |_| {}).await.unwrap();
+    kvs.restore(&path, &all.replace(true), |_| {}).await.unwrap();
+    assert_eq!(kvs.register::<i64>("wallet").get().await.unwrap(), Some(100));
     kvs.shutdown().await;
 }
