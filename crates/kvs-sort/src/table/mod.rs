@@ -226,8 +226,8 @@ impl Table {
     }
 
     async fn outdated_indexes(&self) -> Result<Vec<Vec<String>>, TableError> {
-        let State { indexes, exact, .. } = self.state().await?;
-        let outdated = indexes.into_iter().filter(|index| !exact.contains_key(&index.number));
+        let indexes = self.state().await?.indexes;
+        let outdated = indexes.into_iter().filter(|index| !state::is_exact(index.number));
         Ok(outdated.map(|index| index.on.fields).collect())
     }
 

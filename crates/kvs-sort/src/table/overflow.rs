@@ -116,14 +116,14 @@ impl<'a> Overflow<'a> {
 impl State {
     /// Returns the row that would list `key` in the overflow list of an index, if the index has one.
     pub(super) fn overflow_row(&self, index: u32, key: &[u8]) -> Option<Vec<u8>> {
-        Some(self.term((*self.exact.get(&index)?)?, &[], key))
+        Some(self.term(*self.overflow_lists.get(&index)?, &[], key))
     }
 
     /// Like [`overflow_row`](Self::overflow_row), but creates the list of an exact index if necessary.
     pub(super) fn add_overflow_row(&mut self, index: u32, key: &[u8]) -> Vec<u8> {
         self.overflow_row(index, key).unwrap_or_else(|| {
             let list = self.take_number(0);
-            self.exact.insert(index, Some(list));
+            self.overflow_lists.insert(index, list);
             self.term(list, &[], key)
         })
     }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::index::{INDEX_ROWS_MAX, TERM_AND_KEY_BYTES_MAX};
-use super::state::{Index, State};
+use super::state::{Index, State, precision};
 use super::term::{self, Precision, Problem};
 
 /// The concatenated terms of each row that a record has in an index.
@@ -131,7 +131,7 @@ impl State {
         record: &Object<'_>,
         key: &[u8],
     ) -> Result<Option<IndexRows>, Problem> {
-        let (names, precision) = (&index.on.fields, self.precision(index.number));
+        let (names, precision) = (&index.on.fields, precision(index.number));
         let mut terms = Terms::new(record, names, self.covers_lists(index.number));
         let is_lenient = terms.has_list && !self.is_typed;
         if let Some(problem) = terms.problem.take().filter(|_| !is_lenient) {

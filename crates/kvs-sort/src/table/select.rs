@@ -10,7 +10,7 @@ use super::find::{Find, FoundRecords, WHAT, dangling_index_row, skip_terms};
 use super::key::TableKey;
 use super::overflow::Overflow;
 use super::record::Terms;
-use super::state::{Index, Stage, State};
+use super::state::{Index, Stage, State, precision};
 use super::term::{self, Precision};
 use super::{Table, TableError};
 
@@ -101,7 +101,7 @@ impl Table {
         let Some(index) = self.index(&state, find)? else {
             return Ok(self.select_by_key(&state, find).await?);
         };
-        let stored = state.precision(index.number);
+        let stored = precision(index.number);
         let query = IndexQuery {
             state: &state,
             index,

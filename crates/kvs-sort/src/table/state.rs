@@ -16,6 +16,17 @@ use crate::generation::Generation;
 
 const RECORDS: u8 = 0x00;
 const TERMS: u8 = 0x01;
+/// The bit in the number of an [exact](is_exact) index. It keeps the header in a version that the backups of 0.1.2 can read.
+const EXACT: u32 = 1 << 31;
+
+/// Returns whether an index keeps all digits of an integer, and covers lists in every table. The others are *outdated*.
+pub(super) fn is_exact(index: u32) -> bool {
+    index & EXACT != 0
+}
+
+pub(super) fn precision(index: u32) -> Precision {
+    if is_exact(index) { Precision::Exact } else { Precision::Rounded }
+}
 
 /// The state in a table's header.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -36,14 +47,13 @@ pub(super) struct State {
     pub(super) columns: BTreeMap<String, Column>,
     /// See [`Columns::is_typed`](super::Columns::is_typed).
     pub(super) is_typed: bool,
-    /// The numbers of the exact indexes, each with the number of its [overflow list](super::overflow) once it needs one. An exact
-    /// index keeps all digits of an integer, and covers lists in every table. The others are *outdated*.
-    pub(super) exact: BTreeMap<u32, Option<u32>>,
+    /// The numbers of the indexes that have needed an [overflow list](super::overflow), each with the number of that list.
+    pub(super) overflow_lists: BTreeMap<u32, u32>,
     #[serde(skip)]
     pub(super) expires_at_ms: Option<u64>,
 }
 
-/// The state of a table with column types but without exact indexes.
+/// The state of a table with column types but without overflow lists.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StateV3 {
     v2: StateV2,
@@ -151,7 +161,7 @@ impl State {
     /// Encodes the header, in the oldest version that can express this state.
     pub(super) fn into_header(self) -> Result<Vec<u8>> {
         let expires_at_ms = self.expires_at_ms;
-        let header = if self.exact.is_empty() {
+        let header = if self.overflow_lists.is_empty() {
             let has_columns = self.has_columns();
             let Self { generation, versions, key, indexes, next, dropped, .. } = self;
             let v1 = StateV1 { generation, versions, key, indexes, next, dropped };
@@ -175,12 +185,8 @@ impl State {
         self.is_typed || !self.columns.is_empty()
     }
 
-    pub(super) fn precision(&self, index: u32) -> Precision {
-        if self.exact.contains_key(&index) { Precision::Exact } else { Precision::Rounded }
-    }
-
     pub(super) fn covers_lists(&self, index: u32) -> bool {
-        self.is_typed || self.exact.contains_key(&index)
+        self.is_typed || is_exact(index)
     }
 
     pub(super) fn len(&self) -> u64 {
@@ -207,7 +213,7 @@ impl State {
         self.generation.advance();
         self.versions.clear();
         self.dropped.clear();
-        self.exact.values_mut().for_each(|overflow| *overflow = None);
+        self.overflow_lists.clear();
         self.indexes.iter_mut().for_each(|index| index.stage = Stage::Ready);
         for mut follower in std::mem::take(&mut self.followers) {
             (follower.number, follower.stage) = (self.take_number(0), Stage::Ready);
@@ -228,18 +234,15 @@ impl State {
             0 => Stage::Ready,
             _ => Stage::Building { after: Vec::new() },
         };
-        let number = self.take_number(0);
+        let number = self.take_number(0) | if precision == Precision::Exact { EXACT } else { 0 };
         self.indexes.push(Index { number, on, stage });
-        if precision == Precision::Exact {
-            self.exact.insert(number, None);
-        }
     }
 
     /// Drops the index at position `at`. Its rows remain until a cleanup.
     pub(super) fn drop_index(&mut self, at: usize) -> Index {
         let index = self.indexes.remove(at);
         self.dropped.push(index.number);
-        self.dropped.extend(self.exact.remove(&index.number).flatten());
+        self.dropped.extend(self.overflow_lists.remove(&index.number));
         index
     }
 

@@ -153,15 +153,19 @@ async fn a_unique_index_covers_lists_of_any_length() {
 async fn the_stored_format_is_stable() {
     let (table, rows) = declared(&Indexes::new().on(["n"])).await;
     put(&table, 7, r#"{"n":100000000000000000001}"#).await.unwrap();
+    let key = Key::new(b"table", header::CLUSTERING);
+    // The backups of release 0.1.2 must be able to read this header.
+    assert!(rows.get(&key).await.unwrap().unwrap().starts_with(b"\x01\x05table\x01\x01"));
     put(&table, 8, json!({ "n": Vec::from_iter(0..300) })).await.unwrap();
-    let stored = rows.get(&Key::new(b"table", header::CLUSTERING)).await.unwrap().unwrap();
-    // Version 4 ends with the exact indexes: index 0 has the overflow list 1.
-    assert!(stored.starts_with(b"\x01\x05table\x01\x04") && stored.ends_with(&[1, 0, 1, 1]));
+    let stored = rows.get(&key).await.unwrap().unwrap();
+    // Version 4 ends with the overflow lists: index 2^31 has the list 1.
+    assert!(stored.starts_with(b"\x01\x05table\x01\x04"));
+    assert!(stored.ends_with(&[1, 0x80, 0x80, 0x80, 0x80, 8, 1]));
     let stored = all(rows.stream(b"table", Scan::all())).await;
     let shown = stored.iter().skip(3).map(|row| row.clustering.escape_ascii().to_string());
     let expected = [
-        r"\x10\x00\x01\x00\x00\x00\x00\x02\xc4\x15\xaf\x1dx\xb5\x8c@\xff\xff\x00\x15100000000000000000001\x02\xc0\x1c\x00\x00\x00\x00\x00\x00\x80\x00",
         r"\x10\x00\x01\x00\x00\x00\x01\x02\xc0 \x00\x00\x00\x00\x00\x00\x80\x00",
+        r"\x10\x00\x01\x80\x00\x00\x00\x02\xc4\x15\xaf\x1dx\xb5\x8c@\xff\xff\x00\x15100000000000000000001\x02\xc0\x1c\x00\x00\x00\x00\x00\x00\x80\x00",
     ];
     assert_eq!(shown.collect::<Vec<_>>(), expected);
 }
