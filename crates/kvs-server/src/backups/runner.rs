@@ -36,6 +36,8 @@ const RECORD_ATTEMPTS: u32 = 10;
 const RETENTION_TIMEOUT: Duration = Duration::from_secs(300);
 /// While the state is unreachable, a warning is logged at the fifth poll, and then once in this many polls.
 const POLLS_PER_WARNING: u64 = 600;
+/// After this many failed polls, another node gets the schedule, in case it can reach the state.
+const POLLS_PER_HAND_OVER: u64 = 30;
 
 /// Runs a node's schedule.
 pub(super) struct Runner {
@@ -81,6 +83,9 @@ impl Runner {
                 claimed = next => claimed,
             };
             errors = if claimed.is_err() { errors + 1 } else { 0 };
+            if errors % POLLS_PER_HAND_OVER == POLLS_PER_HAND_OVER - 1 {
+                self.job.hand_over();
+            }
             match claimed {
                 Ok(Some(attempt)) => Box::pin(self.back_up(&attempt, &mut stop)).await,
                 Err(error) if errors % POLLS_PER_WARNING == 5 => {
@@ -210,7 +215,10 @@ impl Runner {
             }
         };
         self.release(id, record).await;
-        if failure.is_some() {
+        // A failure may be local to this node. Taking turns also spreads the archives in local directories over several disks.
+        if failure.is_some()
+            || Duration::from_millis(self.schedule.every_ms) >= ScheduleJob::HAND_OVER_TIME
+        {
             self.job.hand_over();
         }
     }

@@ -108,6 +108,16 @@ fn a_cluster_runs_each_backup_once_and_hides_its_state() {
 }
 
 #[test]
+fn a_node_whose_backup_succeeds_hands_a_slow_schedule_over() {
+    let output = TempDir::new().unwrap();
+    let to = format!("pipe:cat > '{}'/$PPID.zip", output.path().display());
+    let flags = ["--buckets", "8", "--backup-every", "5s", "--backup-to", &to];
+    let cluster = Cluster::start(3, &flags);
+    next_backup(&cluster[0]);
+    until_true("one node runs all backups", || fs::read_dir(&output).unwrap().count() > 1);
+}
+
+#[test]
 fn a_node_whose_backup_fails_hands_the_schedule_over() {
     let output = TempDir::new().unwrap();
     // The command always fails on the node that runs it first.

@@ -3,14 +3,17 @@
 //! A backup can take hours, so it runs outside the job's attempts, and continues if another node becomes active. Its claim in the
 //! shared state keeps a second backup from starting, also on a node of release 0.1.2, which knows no heartbeats.
 
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kvs_macros::boxed;
 use serde::{Deserialize, Serialize};
-use thiserror::Error;
 use tokio::sync::Notify;
+use tokio::time::sleep;
 
 use super::singleton::{AttemptError, Singleton, Status};
+use crate::internal::peers;
 use crate::kvs::Kvs;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -20,19 +23,11 @@ struct ScheduleStatus {
     error: Option<String>,
 }
 
-#[derive(Debug, Error)]
-#[error("the cause may be local to this node")]
-struct BackupFailed;
-
-impl AttemptError for BackupFailed {
-    fn hands_over(&self) -> bool {
-        true
-    }
-}
+impl AttemptError for Infallible {}
 
 impl Status for ScheduleStatus {
-    type Error = BackupFailed;
-    const FAILURE: &str = "a backup has failed, so any other node gets the schedule";
+    type Error = Infallible;
+    const FAILURE: &str = "cannot run the backup schedule";
     const SERVICE: &str = "jobs/backup";
 
     fn node(&mut self) -> &mut Option<String> {
@@ -47,19 +42,34 @@ impl Status for ScheduleStatus {
 /// A node's part in the schedule of backups.
 pub struct ScheduleJob {
     task: Singleton<ScheduleStatus>,
-    failed: Notify,
+    is_leaving: AtomicBool,
+    leaves: Notify,
 }
 
 impl ScheduleJob {
+    /// How long a node leaves the schedule to the others. Each of them takes over sooner.
+    pub const HAND_OVER_TIME: Duration = Duration::from_secs(5);
+
     /// Creates the node's only such job.
     pub fn new(kvs: &Kvs) -> Self {
-        Self { task: Singleton::new(kvs), failed: Notify::new() }
+        Self {
+            task: Singleton::new(kvs),
+            is_leaving: AtomicBool::new(false),
+            leaves: Notify::new(),
+        }
     }
 
     /// Makes this node the active one whenever no other is. Never returns.
     #[boxed]
     pub async fn run(&self) {
-        self.task.run_while(|| true, || Box::pin(self.until_failure())).await;
+        let is_wanted = || !self.is_leaving.load(Ordering::Relaxed);
+        loop {
+            self.task.run_while(is_wanted, || Box::pin(self.until_hand_over())).await;
+            if self.task.kvs.node().is_some_and(|node| !peers(node).is_empty()) {
+                sleep(Self::HAND_OVER_TIME).await;
+            }
+            self.is_leaving.store(false, Ordering::Relaxed);
+        }
     }
 
     /// Returns whether this node may start a backup.
@@ -67,9 +77,10 @@ impl ScheduleJob {
         self.task.is_active()
     }
 
-    /// Lets another node start the next backup, because one has failed here.
+    /// Lets another node start the next backup.
     pub fn hand_over(&self) {
-        self.failed.notify_waiters();
+        self.is_leaving.store(true, Ordering::Relaxed);
+        self.leaves.notify_waiters();
     }
 
     /// Counts a change of the backup's claim as a heartbeat.
@@ -82,9 +93,8 @@ impl ScheduleJob {
         self.task.silence()
     }
 
-    async fn until_failure(&self) -> Result<(), BackupFailed> {
-        self.task.update(|status| status.error = None);
-        self.failed.notified().await;
-        Err(BackupFailed)
+    async fn until_hand_over(&self) -> Result<(), Infallible> {
+        self.leaves.notified().await;
+        Ok(())
     }
 }
