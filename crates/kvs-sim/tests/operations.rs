@@ -91,6 +91,13 @@ fn http_retries_count_once_across_a_move_and_a_restore() {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn no_client_reaches_the_target_of_a_move_before_its_owner_has_closed_it() {
+    let scenario = Scenario::new(31_012, Some(3)).during(&[Rebalance, MassExpiry, Backup, Move]);
+    assert_eq!(run(scenario.with_bad_disk()).violations, []);
+}
+
+#[test]
 fn every_pair_of_operations_has_a_pinned_seed() {
     for first in Operation::value_variants() {
         let is_shipped = SHIPPED.iter().any(|it| it.contains(first));

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | open | do anything | |
 //! | following | do anything but change keys of Redis' types | a live import |
-//! | moving | as for moved; in the target, use only files | a move of database 0 |
+//! | moving | in both databases, use only what doesn't move; retry the rest | a move of database 0 |
 //! | moved | use only what doesn't move, such as files and records | a move of database 0 |
 //! | loading | use only other names | a replacing restore, or a standby |
 //!
@@ -41,7 +41,7 @@ pub enum DatabaseState {
         /// The database that gets the keys.
         to: Database,
     },
-    /// Like `Moved`, but some keys haven't arrived yet. Only the Redis ports, which pull them, may use the keys of `to`.
+    /// Some keys haven't arrived yet. Only the Redis ports, which pull them, may use the keys. Other clients get a retryable error.
     Moving {
         /// The database that gets the keys.
         to: Database,
@@ -182,20 +182,18 @@ impl Layout {
             _ => usage == Usage::List && key != INDEXES_PREFIX,
         };
         if needs_key && !is_move && self.states.move_target() == Some(database) {
-            let reason = format!(
-                "the keys of database 0 are moving to database {database}; retry when `kvs ring redis-database` shows that they have moved"
-            );
-            return Err(DbaError::Restoring { reason });
+            return Err(still_moving(database));
         }
         let Usage::Command { uses_value, changes_redis_key, .. } = usage else { return Ok(()) };
+        // A key that is too long for the other database stays.
+        let uses_moved_key = |to: Database| uses_value && check_partition(&to.qualify(key)).is_ok();
         let reason = match self.states.of(database) {
             DatabaseState::Following if changes_redis_key && !is_import => format!(
                 "database {database} follows a Redis server; write to that server, or finish the import first"
             ),
-            // A key that is too long for the other database stays.
-            DatabaseState::Moved { to } | DatabaseState::Moving { to }
-                if uses_value && check_partition(&to.qualify(key)).is_ok() =>
-            {
+            // The target's owner may not know of the move yet, so no client is sent there.
+            DatabaseState::Moving { to } if uses_moved_key(to) => return Err(still_moving(to)),
+            DatabaseState::Moved { to } if uses_moved_key(to) => {
                 format!("database {database} has moved to database {to}; use --db {to} or db={to}")
             }
             _ => return Ok(()),
@@ -234,6 +232,13 @@ impl Layout {
         }
         self
     }
+}
+
+fn still_moving(to: Database) -> DbaError {
+    let reason = format!(
+        "the keys of database 0 are moving to database {to}; retry when `kvs ring redis-database` shows that they have moved"
+    );
+    DbaError::Restoring { reason }
 }
 
 fn refusal(reason: String) -> DbaError {

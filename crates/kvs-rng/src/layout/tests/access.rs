@@ -58,3 +58,15 @@ fn a_move_that_is_over_changes_neither_keys_nor_states() {
     assert!(reopened.admit(b"", Usage::Write, Some(MOVE_JOB)).is_err());
     assert!(reopened.with_states(&change).is_err());
 }
+
+#[test]
+fn a_client_is_sent_to_the_target_only_after_the_move() {
+    let open = ring_of(1, 4, quorum("1,1,1")).with_level(Level::V5);
+    let usage = Usage::Command { uses_value: true, uses_key: false, changes_redis_key: false };
+    let refusal = |state| {
+        let layout = set(&open, open.states().with(Database::ZERO, state), None).unwrap();
+        layout.admit(b"wallet", usage, None).unwrap_err()
+    };
+    assert!(refusal(DatabaseState::Moving { to: ONE }).is_retryable());
+    assert!(refusal(DatabaseState::Moved { to: ONE }).to_string().contains("use --db 1"));
+}
