@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 use crate::auth::Caller;
 use crate::cursor::Cursor;
-use crate::moved_keys::check_not_moved;
+use crate::moved_keys::{check_listing, check_not_moved};
 use crate::parameter::TIME_MS_MAX;
 use crate::request::{Parameters, Path, Store, WriteOptions};
 use crate::response::{ApiError, ApiResult, Json, NoContent};
@@ -77,6 +77,7 @@ async fn list(
             None => break None,
         }
     };
+    check_listing(&kvs, names.is_empty()).await?;
     Ok(Json(EntityPage { more: next.is_some(), names, next: next.map(cursor) }))
 }
 

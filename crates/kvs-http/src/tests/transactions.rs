@@ -317,6 +317,7 @@ async fn a_moved_database_calls_no_key_missing() {
         ("post", PATH, body(r#"{"check":{"key":"coins","exists":false}}"#)),
         ("post", PATH, body(r#"{"delete":{"key":"coins"}}"#)),
         ("get", "/v1/names/coins", String::new()),
+        ("get", "/v1/names?prefix=coins", String::new()),
         ("delete", "/v1/names/coins", String::new()),
     ] {
         let (status, error) = ask_json(&at, method, url, &request).await;
@@ -324,4 +325,9 @@ async fn a_moved_database_calls_no_key_missing() {
         // With a step, clients would conclude that no earlier attempt was applied either.
         assert_eq!((status, error.get("step")), (400, None), "{error}");
     }
+
+    let (seen, moving) = (node.layout().unwrap(), kvs::cluster::DatabaseState::Moving { to });
+    node.set_states(&seen, seen.states().with(Database::ZERO, moving)).await.unwrap();
+    let (_, error) = ask_json(&at, "get", "/v1/names", "").await;
+    assert_eq!(error["retry"], true, "{error}");
 }
