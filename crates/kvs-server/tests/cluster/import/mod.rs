@@ -304,7 +304,8 @@ fn commands_across_databases_and_buckets_are_applied_or_named() {
         "different value: \"a\"",
         "different TTL: \"c\"",
     ];
-    let output = Importer::start(import(node, &url, &["--verify"])).exit(false);
+    let output =
+        Importer::start(import(node, &url, &["--verify", "--skip-unsupported"])).exit(false);
     assert_contains(&output, &differences);
     assert_contains(&output, &["1 key equal, 4 different"]);
 }
