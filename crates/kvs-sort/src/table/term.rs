@@ -158,7 +158,8 @@ fn number_parts(bytes: &[u8]) -> Option<(f64, i16)> {
 pub(super) fn float_prefix(term: &[u8]) -> Option<&[u8]> {
     let (float, more) = number_parts(term)?;
     let integer = (float as i128).saturating_add(more.into());
-    let is_long = i64::try_from(integer).is_err() && u64::try_from(integer).is_err();
+    let is_long = matches!(more, BELOW | ABOVE)
+        || i64::try_from(integer).is_err() && u64::try_from(integer).is_err();
     term.get(..FLOAT_BYTES).filter(|_| is_long)
 }
 
