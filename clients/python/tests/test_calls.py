@@ -353,8 +353,9 @@ def test_strings_counters_and_hashes(kvs: Kvs) -> None:
         (InvalidError, lambda: kvs.counter("..")),
     ]
     for kind, call in cases:
-        with pytest.raises(kind, match="nothing changed"):
+        with pytest.raises(kind, match="nothing changed") as caught:
             call()
+        assert "nothing was changed" not in str(caught.value)
     text.set("x", ttl=0.001)
     wait_until(lambda: text.get() is None)
 

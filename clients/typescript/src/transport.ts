@@ -147,11 +147,14 @@ function ignoreAbsent(error: unknown): undefined {
   throw error;
 }
 
+/** How a node states the outcome of one attempt. */
+const UNCHANGED = /[;:,.] nothing (?:was )?changed(?=$|[;:.])/gi;
+
 /** Returns the error of a whole call, whose last attempt failed with `cause`. */
 function finalError(cause: KvsError, { idempotencyKey, query }: Request, mayHaveChanged: boolean): KvsError {
   const { code, retryable, status } = cause;
   const outcome = mayHaveChanged && idempotencyKey !== undefined ? "unknown" : "not_applied";
-  let { message } = cause;
+  let message = retryable || outcome === "unknown" ? cause.message.replace(UNCHANGED, "") : cause.message;
   if (outcome === "unknown") message += "; the write may have been applied";
   if (retryable)
     message +=

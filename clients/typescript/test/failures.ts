@@ -120,6 +120,15 @@ test("a call leaves a frozen node", async ({ signal }) => {
   same((await feed.info()).len, 1);
 });
 
+test("an error states the outcome of the call, not that of its last attempt", async (t) => {
+  let attempts = 0;
+  const refusal = '{"error":"no; nothing was changed"}';
+  const url = await serve(t, (_, to) => (attempts++ ? to.writeHead(409).end(refusal) : to.destroy()));
+  const feed = client({ nodes: [url] }).feed("refused");
+  const error = await fails(feed.add("a"), "conflict", "unknown");
+  same(error.message, "no; the write may have been applied");
+});
+
 test("a redirect has changed nothing", async (t) => {
   const url = await serve(t, (_, to) => to.writeHead(308, { location: "/elsewhere" }).end());
   const error = await fails(

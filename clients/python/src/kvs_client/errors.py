@@ -1,10 +1,14 @@
 """The errors of the client."""
 
+import re
 from typing import Any, Literal
 
 from .types import ErrorCode
 
 Outcome = Literal["not_applied", "unknown"]
+
+# A node states the outcome of one attempt. An error states that of the whole call.
+_UNCHANGED = re.compile(r"[;:,.] [Nn]othing (?:was )?changed(?=$|[;:.])")
 
 
 class KvsError(Exception):
@@ -24,11 +28,12 @@ class KvsError(Exception):
     """The key of a write. Pass it when you repeat the call, so that the write counts once."""
 
     def __str__(self) -> str:
+        message = _UNCHANGED.sub("", super().__str__())
         if self.outcome == "not_applied":
-            return f"{super().__str__()} (nothing changed)"
+            return f"{message} (nothing changed)"
         advice = f"repeat it with idempotency_key={self.idempotency_key!r}"
         advice = advice if self.retryable else "check the data"
-        return f"{super().__str__()} (the write may have been applied; {advice})"
+        return f"{message} (the write may have been applied; {advice})"
 
 
 class InvalidError(KvsError, ValueError):
