@@ -18,17 +18,19 @@ mod root {
         WholeCommand, Written, ZSet, apply, collect_garbage, execute, start,
     };
 
-    methods! { Answer { failed, failure, from_bytes, into_bytes, read::<String>, take::<String> } }
+    methods! { Answer {
+        failed, failure, from_bytes, into_bytes, read::<String>, take::<String>, value(String),
+    } }
     variants! { Command {
         TypeOf, Feed, Sorted, Leaderboard, Register, Directory, Hold, At, Vacate, Watch, Together,
         Become, Names, Table, Several, Hash, Ledger, Whole, Lease, Count, Flush, Key, Board, ZSet,
-        Timeline, Stream, List, Set, Build, Replies, ..
+        Timeline, Stream, List, Set, Build, Replies, Typed, ..
     } }
     methods! { Command { from_bytes, is_query, to_bytes } }
     variants! { Condition { Always, IfAbsent, IfPresent } }
     trait_items! { Entities {
         execute, run, run_elsewhere, begin, ledgers, ledger, rows, env, changes, read_throttle,
-        view, checks_types, is_transaction,
+        view, checks_types, is_transaction, without_events,
     } }
     methods! { Waiter { changed, read::<String, kvs::DbaError>(_, Done<_>) } }
     methods! { ReadThrottle { new } }
@@ -38,7 +40,7 @@ mod root {
     methods! { Executor {
         board::<String, i64>(_, &str, _), boards::<String, i64>, count,
         existing_board::<String, i64>(_, &str), existing_table::<String, String>(_, &str),
-        expire(_, &str, _, _, _), feed::<String>(_, &str), files(_, &str, _, _),
+        expire(_, &str, _, _, _), feed::<String>(_, &str), files(_, &str, _, _), has_same_contents,
         hash::<String>(_, &str), leaderboard::<String>(_, &str), lifetime(_, &str, _),
         list::<String>(_, &str), load(_, &str), local, local_persistent, names(_, &str), names_from,
         put_in_place(_, _, &str, _), register::<String>(_, &str), registers::<String>, remote,
@@ -48,7 +50,7 @@ mod root {
         transact_once::<String, kvs::DbaError, Done<_>>(_, Vec<&str>, _, _, _, fn(_) -> _),
         transaction(_, Vec<&str>, _), transaction_if(_, Vec<&str>, _, _),
         transaction_on_demand(_, Vec<&str>, _, _), type_of(_, &str), waiter(_, Vec<&str>),
-        watch(_, &str, _), zset::<String>(_, &str),
+        watch(_, &str, _), with_events, without_events, zset::<String>(_, &str),
     } }
     variants! { Expiry { Never, Kept, After, AtMs, .. } }
     variants! { ExpiryCondition { Always, IfNone, IfAny, IfLater, IfEarlier, IfAnyEarlier, .. } }
@@ -135,21 +137,24 @@ mod root {
     } }
     methods! { Table<String, kvs::Versioned<kvs::Initial>> { upgrade } }
     methods! { Table<String, String> {
-        TYPE, all, cleanup, clear, columns, declare_columns, delete::<String>,
+        TYPE, all, canonical_key, cleanup, clear, columns, declare_columns, delete::<String>,
         drop_index(_, Vec<&str>), expire, find(_, Vec<&str>), get::<String>, info, is_empty, len,
-        lifetime, put::<String>, put_all, verify, versions, with,
+        lifetime, outdated_indexes, put::<String>, put_all, verify, versions, with,
     } }
     variants! { TableCommand {
         Declare, Put, Delete, Clear, Cleanup, Get, Find, Info, Build, DropIndex, Check, Older,
-        Replace, Follow, Unfollow, Changes, Seen, Columns, DeclareColumns, ..
+        Replace, Follow, Unfollow, Changes, Seen, Columns, DeclareColumns, DeclareExact, FindExact,
+        OutdatedIndexes, CanonicalKey, ..
     } }
-    methods! { TableCommand { is_query, needs_level_2 } }
+    methods! { TableCommand { fallback, find, is_query, needs_level_2 } }
     methods! { TableQuery<String, String> {
-        after, descending, equal(_, &str), limit, page, range::<String>(_, std::ops::RangeFull),
-        stream,
+        after, descending, equal(_, &str), limit, or_digits, page,
+        range::<String>(_, std::ops::RangeFull), stream,
     } }
     fields! { TableRow<String, String> { key, record } }
-    methods! { Transaction { commit, copy(_, &str, &str), rename(_, &str, &str), store_reply } }
+    methods! { Transaction {
+        commit, copy(_, &str, &str), discard_writes, rename(_, &str, &str), store_reply,
+    } }
     variants! { WholeCommand { Read, Clear, Write, Put, Begin, Add, Replace, .. } }
     methods! { Executor { load_all } }
     fields! { BoardUpdate { board, result, .. } }
@@ -168,8 +173,8 @@ mod root {
     fields! { RedisSettings { database, phase, notifications } }
     methods! { RedisSettings { NAME, decode, encode } }
     methods! { Replacement<String> {
-        add, add_all::<kvs::DbaError>(_, kvs::BoxStream<String>), finish, force,
-        on_progress(_, fn(_) -> _),
+        add, add_all::<kvs::DbaError>(_, kvs::BoxStream<String>), during::<()>(_, Done<()>), finish,
+        force, on_progress(_, fn(_) -> _),
     } }
     methods! { Submit<String, i64> { data(_, &str) } }
 }
@@ -181,12 +186,14 @@ mod timelines {
     methods! { kvs_consistency::Board<String, i64> { entries, rewind } }
     methods! { kvs_consistency::ZSet<String> {
         TYPE, add(_, &str, _), add_all(_, Vec<(&str, _)>), add_if(_, Vec<(&str, _)>, _), all, count,
-        increment(_, &str, _), increment_if(_, &str, _, _), is_empty, len,
+        forced_replacement, increment(_, &str, _), increment_if(_, &str, _, _), is_empty, len,
         overwrite(_, Vec<(&str, _)>), page, pop, put_back(_, Vec<(&str, _)>), range,
         rank(_, &str, _), remove_all(_, Vec<&str>), remove_range, replacement, sample, scan,
-        score(_, &str), scores(_, Vec<&str>),
+        score(_, &str), scores(_, Vec<&str>), with,
     } }
-    methods! { Merge<String> { as_text, feeds, page, unread, with } }
+    methods! { Merge<String> {
+        as_text, feeds, newest, page, retain(_, fn(&[u8]) -> _), unread, with,
+    } }
     methods! { Timeline<String> {
         follow(_, Vec<&str>), following, mark, mark_all, marker, merge, page,
         unfollow(_, Vec<&str>), unread, watch_following, with,
@@ -225,6 +232,7 @@ mod live {
     trait_items! { Encoder { type Event, encode } }
     methods! { Hub<Decoder<String>> {
         event_bytes, feed_count, in_database, is_low_on_memory, new, subscribe,
+        subscribe_where(_, _, _, fn(&[u8]) -> _),
     } }
     fields! { SharedEvent<String> { feed, event, .. } }
     variants! { Source { Feeds, Timeline, .. } }
@@ -243,11 +251,11 @@ mod live {
         correct(_, _, Vec<(String, i64)>), count::<i64>(_, std::ops::RangeFull), declare,
         erase::<String>, expire, get::<String>, info, is_empty, len, lifetime, page, period,
         publish_closings, range::<i64>(_, std::ops::RangeFull, _, _), rank::<String>, ranks,
-        remove::<String>, replacement, restore(_, _, _, Vec<(String, i64)>), result::<String>,
-        results, set::<String>, set_data::<String>(_, _, &str), set_tier::<String>,
-        set_tiers(_, Vec<_>), submit::<String>, submit_all(_, _, Vec<(String, i64)>),
-        submit_unranked(_, _, Vec<(String, i64)>), top, top_percent,
-        watch::<String, std::future::Ready<_>>(_, fn(_) -> _),
+        read_all, remove::<String>, replacement, restore(_, _, _, Vec<(String, i64)>),
+        result::<String>, results, set::<String>, set_data::<String>(_, _, &str),
+        set_tier::<String>, set_tiers(_, Vec<_>), submit::<String>,
+        submit_all(_, _, Vec<(String, i64)>), submit_unranked(_, _, Vec<(String, i64)>), top,
+        top_percent, watch::<String, std::future::Ready<_>>(_, fn(_) -> _), with,
     } }
 }
 

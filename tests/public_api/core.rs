@@ -10,11 +10,12 @@ mod root {
     };
 
     methods! { Batch {
-        bytes, check, delete(_, &str), is_empty, len, makes_room, making_room, new, ops,
-        priority, push, put(_, &str, &str),
+        bytes, check, delete(_, &str), invisible, is_change, is_empty, len, makes_room, making_room,
+        new, ops, priority, push, put(_, &str, &str),
     } }
     fields! { CallOptions {
-        deadline, consistency, session, command, lasting, max_age, idempotency_key, ..
+        deadline, consistency, session, command, lasting, max_age, idempotency_key, has_fallback,
+        reports_events, ..
     } }
     methods! { CallOptions {
         command, consistency, deadline, expires_at_ms, idempotency_key, lasting, max_age, session,
@@ -27,11 +28,15 @@ mod root {
         LostWrites, Engine, Poisoned, Unsupported, Quorum, Ring, WritesBlocked, Restoring, NotOwner,
         Io, TypeMismatch, Fenced, Standby, ..
     } }
-    methods! { DbaError { decode(_, &str), encode(_, &str), is_conflict, is_retryable, outcome } }
+    methods! { DbaError {
+        damage_cause, decode(_, &str), encode(_, &str), is_conflict, is_damage, is_retryable,
+        outcome,
+    } }
     methods! { Key { check, clustering, new(&str, &str), partition } }
     variants! { Op { Put, Delete } }
     methods! { Op { clustering, value } }
     variants! { Outcome { NotApplied, Unknown } }
+    methods! { Outcome { remove_from } }
     fields! { Page { resume, .. } }
     methods! { Page {
         bytes, first, is_empty, last, len, push, read::<String>(_, fn(RowRef) -> _), rows, truncate,
@@ -100,7 +105,7 @@ mod dba {
     trait_items! { Dba {
         get_with, put_with, delete_with, write_with, scan_with, try_write, write_all_with, locks,
         ranks, heads, changes, wrapped, is_shared, get, put, delete, write, scan, stream,
-        has_level_3,
+        has_level_3, try_get, try_get_once,
     } }
     trait_items! { Iterate { keys, delete_prefix } }
     trait_items! { Ready { ready } }
@@ -110,22 +115,23 @@ mod dba {
 
 mod engine {
     use kvs_core::engine::{
-        Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
-        WriteSet,
+        Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Verifier,
+        Visit, Wait, WriteSet,
     };
 
     trait_items! { Engine {
         name, folder, get, write, scan, scan_all, sync, compact, can_bulk_load, bulk_load,
         scan_once, with_snapshot, sync_time, working_bytes, make_room, stats, expiry_horizon,
-        reclaim_space, compact_while, memory_use,
+        reclaim_space, compact_while, memory_use, verifier, flush,
     } }
     variants! { EngineError { WouldBlock, Failed } }
-    methods! { EngineError { read(&str), write(&str) } }
+    methods! { EngineError { into_damage, is_damage, read(&str), write(&str) } }
     fields! { EngineStats {
         tables_bytes, write_buffer_bytes, cache_bytes, cache_hits, cache_misses,
         compactions_running, compacted_bytes, background_errors, stalled, is_stalled, ..
     } }
     methods! { ExpiryHorizon { may_drop, new, set_limit, time_ms } }
+    trait_items! { Verifier { step } }
     variants! { Wait { Never, Allowed } }
     methods! { WriteSet {
         batch, bytes, delete_run(_, Vec<&str>), expiring, is_empty, iter, len, makes_room,
@@ -168,13 +174,18 @@ mod engine_rocksdb {
 }
 
 mod entity_capability {
-    use kvs_core::entity::capability::{Catalog, ChangeLogs, Cluster, Snapshots, Transactions};
+    use kvs_core::entity::capability::{
+        Catalog, ChangeLogs, Cluster, Snapshots, Transactions, Usage,
+    };
 
+    variants! { Usage { Read, List, Write, Command, .. } }
     trait_items! { Catalog { names, partitions, count, survey, block_restores } }
     trait_items! { ChangeLogs {
         log_of, logs, wait_for_locks, subscriber_cache, local_logs, open_timers,
     } }
-    trait_items! { Cluster { is_upgraded, supports, part_of, part, flush, resume, neighbour } }
+    trait_items! { Cluster {
+        is_upgraded, supports, part_of, part, flush, resume, neighbour, is_open, admit,
+    } }
     trait_items! { Snapshots { view, header, pin, pinned } }
     trait_items! { Transactions { begin_all, try_extend, submit_all, rows_at, watch, is_unchanged } }
 }
@@ -219,8 +230,8 @@ mod entity {
     trait_items! { Ranks { rank, select, beyond } }
     fields! { Scanned(0) }
     methods! { Scope {
-        add, dry_run(Vec<u8>, _), mark, new(Vec<u8>, _), over(Vec<u8>, _, _), replaced_by,
-        shared(Vec<u8>, _), take, undo,
+        add, dry_run(Vec<u8>, _), has_new_writes, is_empty, mark, new(Vec<u8>, _),
+        over(Vec<u8>, _, _), replaced_by, shared(Vec<u8>, _), take, undo,
     } }
     fields! { Survey { live, gone, next, expiring, .. } }
     methods! { Survey { of } }
@@ -229,7 +240,8 @@ mod entity {
     methods! { Watches { all_changed, changed, is_unchanged, starting_at, watch } }
     fields! { Collection<State> { len, state, .. } }
     methods! { Collection<State> {
-        LAYOUT, add_to, commit, decode_or_new(_, _, fn() -> _), key, load, load_or_new, new, prefix,
+        LAYOUT, add_to, commit, decode_or_new(_, _, fn() -> _), key, key_of, load, load_or_new, new,
+        prefix,
     } }
     trait_items! { CollectionState { TYPE, TAG, GENERATION_BYTES, EXISTS_WHEN_EMPTY } }
     trait_items! { CountedRows { counts, lock_to_load } }
@@ -237,19 +249,19 @@ mod entity {
     methods! { CountsUpdate { apply, cancel } }
     fields! { Marked { rows, bytes, makes_room, .. } }
     methods! { PendingCommits {
-        defer, forward, is_behind, is_ordered, new, release, take_lock, wait,
-        with_lock::<String>(_, _, fn() -> _),
+        defer, forward, is_behind, is_ordered, new, on_success(_, fn()), poll_wait, release,
+        take_lock, wait, with_lock::<String>(_, _, fn() -> _),
     } }
     methods! { RankCache { bytes } }
     methods! { Ranking {
-        beyond, count_before, derived, finish, insert, is_empty, len, new, page, pivot, rank,
-        ranks_of, remove, scan_all, select,
+        beyond, count_before, derived, finish, forget, insert, is_empty, len, new, page, pivot,
+        rank, ranks_of, remove, scan_all, select,
     } }
     methods! { RemoteSubscription { insert, names, replace, reset, take_update, updated } }
     methods! { RowCache { forget, forget_all, get, get_row, keep, keep_row, new, wrote_row } }
     methods! { RowKey { new } }
     methods! { Rows {
-        buffered, dba, deletes, get, header, lock, name, new, options, random, row, scan,
+        buffered, dba, deletes, get, header, lock, name, new, options, random, row, row_once, scan,
         state::<i64>, with, with_random, write,
     } }
     fields! { SubscriptionUpdate { add, remove, .. } }
@@ -346,7 +358,7 @@ mod file {
         Upload, Dba, ..
     } }
     methods! { FileError { is_conflict, is_retryable, outcome } }
-    methods! { FileId { random } }
+    methods! { FileId { from_array, random, to_array } }
     fields! { FileInfo { name, id, size, created_ms, modified_ms, .. } }
     methods! { Files {
         TYPE, append, append_bytes, append_if_unchanged, chunk_bytes, cleanup, copy, create, delete,
@@ -396,7 +408,7 @@ mod limits {
         BATCH_BYTES_MAX, BATCH_OPS_MAX, CLUSTERING_BYTES_MAX, ELEMENT_LENGTH, LimitError,
         MEMBER_LENGTH, PAGE_BYTES_MAX, PAGE_ROWS_MAX, PARTITION_BYTES_MAX, TRANSACTION_OPS_MAX,
         VALUE_BYTES_MAX, VALUE_LENGTH, at_most, check_clustering, check_partition,
-        check_transaction, check_value,
+        check_transaction, check_value, transaction_bytes_max, transaction_ops_max,
     };
 
     fields! { LimitError { what, found, limit } }
@@ -411,7 +423,8 @@ mod memory {
     variants! { Pool {
         BlockCache, WriteBuffers, EntityHeaders, RankCounts, DeletedRanges, EntityLogs, Replication,
         Snapshots, SearchWriter, Writes, Requests, ReadAhead, Replies, Subscriptions, Messages,
-        Scripts, HttpRequests, HttpResponses, Events, MemoryBackend, ..
+        Scripts, HttpRequests, HttpResponses, Events, MemoryBackend, CachedReplies, Sorting,
+        ScriptKeys, ..
     } }
     methods! { Pool { ALL, bytes, description } }
 }
@@ -482,7 +495,7 @@ mod entity_expiry {
 mod entity_lifecycle {
     use kvs_core::entity::lifecycle::{
         KeyRange, MARKER, RowLayout, WithGeneration, copy, delete, delete_header, expire,
-        has_marker, prefix_range, sweep,
+        has_marker, prefix_range, scan, sweep,
     };
 
     fields! { RowLayout { live_rows, with_generation } }
@@ -518,6 +531,7 @@ mod entity_idempotency {
         writes,
     };
 
+    methods! { IdempotentRequest { alias } }
     methods! { IdempotencyKey {
         BYTES_MAX, WINDOW_DEFAULT, WINDOW_MAX, new(&str), request, with_window,
     } }

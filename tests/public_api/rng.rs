@@ -43,7 +43,8 @@ mod coordinator {
     variants! { HandleError { Method, Message, .. } }
     variants! { ReplayError { Peer, Replica, Hints, Ring, .. } }
     methods! { Ring {
-        coordinator, delete_with_token, get_siblings, keys_after, new, put_with_token, records,
+        coordinator, delete_with_token, get_siblings, key_page, keys_after, new, put_with_token,
+        records,
     } }
     variants! { RingError {
         Limit, Request, Deadline, NoLayout, LayoutChanged, Saved, Busy, Quorum, Replica, Refused,
@@ -89,10 +90,10 @@ mod identity {
 
 mod layout {
     use kvs_rng::layout::{
-        Arrivals, Change, Collection, Forecast, Layout, LayoutError, Level, MEMBERS_MAX, Member,
-        NAME_LEN_MAX, Needed, Progress, Prospect, Quorum, QuorumError, REPLICAS_MAX, ReplicaSet,
-        Saver, Share, Stage, Table, VIRTUAL_NODES_DEFAULT, VIRTUAL_NODES_MAX, WEIGHT_DEFAULT,
-        WEIGHT_MAX,
+        Arrivals, Change, Collection, DatabaseState, DatabaseStates, Forecast, Layout, LayoutError,
+        Level, Loading, MEMBERS_MAX, Member, NAME_LEN_MAX, Needed, Progress, Prospect, Quorum,
+        QuorumError, REPLICAS_MAX, ReplicaSet, Saver, Share, Stage, Table, VIRTUAL_NODES_DEFAULT,
+        VIRTUAL_NODES_MAX, WEIGHT_DEFAULT, WEIGHT_MAX,
     };
 
     fields! { Arrivals { layout, read, owned, unused } }
@@ -100,6 +101,9 @@ mod layout {
         Join, Update, Leave, SetQuorum, Replace, MoveOn, Cancel, Collect, Removed, Remove, Stop,
         Keep, Resume, Renew,
     } }
+    variants! { DatabaseState { Open, Following, Moved, Moving, .. } }
+    methods! { DatabaseStates { loading, of, with, with_loading } }
+    variants! { Loading { All, Prefix, Name, .. } }
     fields! { Collection { buckets, marks, expired_by_ms } }
     methods! { Collection { covers } }
     fields! { Forecast { buckets, copies, members } }
@@ -110,8 +114,8 @@ mod layout {
         is_holder, is_joiner, is_lost_with(_, _, _, fn(_) -> _), joiners, leaving, level, member,
         members, moved, name, needed_to_copy, needed_to_read, needed_to_receive, needed_to_write,
         needed_without_one, next_steps(_, _, fn(_) -> _, _), progress, quorum, receivers,
-        records_since, replica_sets, replicas, replicas_missing, saver, shares, since, stage, table,
-        version, virtual_nodes, warning, with_level,
+        records_since, replica_sets, replicas, replicas_missing, saver, shares, since, stage,
+        states, table, version, virtual_nodes, warning, with_level,
     } }
     variants! { LayoutError {
         AlreadyMember, AddressTaken, OtherPlace, UnknownNode, LastNode, Unchanged, Resting, Moving,
@@ -161,9 +165,9 @@ mod log {
     methods! { Logs {
         arrived, begin_with_nothing, buckets_catching_up, buckets_in_doubt, buckets_open,
         buckets_out_of_sync, buckets_unserved, catch_up, close, counters, entities, handle,
-        has_full_peer, have_owned, held_bytes, hold_if_empty, ignore_transfers, is_failing,
+        has_full_peer, have_owned, held_bytes, hold_if_empty, ignore_transfers, is_failing, is_up,
         layout_changed, limit_retention, limit_transfers, mending, open, open_with, owners,
-        rank_bytes, release, retained_bytes, retry_unserved, seen_up, take_part,
+        rank_bytes, release, retained_bytes, retention_limit, retry_unserved, seen_up, take_part,
     } }
     variants! { Owner { Here, At, Nobody } }
     variants! { OwnerCallError { Peer, NoRegion, Message, .. } }
@@ -290,8 +294,9 @@ mod membership {
 
 mod node {
     use kvs_rng::node::{
-        COLLECTION, CollectionPace, Exposed, MemberStatus, Node, NodeConfig, NodeError, READ_LEASE,
-        RELAY, Release, RingState, Status, StopBlocker, StoppedNode, Unready,
+        COLLECTION, CollectionPace, DiskStatus, Exposed, MemberStatus, Node, NodeConfig, NodeError,
+        READ_LEASE, RELAY, Release, RingState, SCRUB_INTERVAL, Status, StopBlocker, StoppedNode,
+        Unready,
     };
 
     use kvs_rng::node::{ClusterKeyError, KeyFingerprint, KeyFingerprints};
@@ -303,31 +308,37 @@ mod node {
         set_cluster_keys, trust_own_clock, upgrade_to,
     } }
     fields! { CollectionPace { every, rows } }
+    fields! { DiskStatus {
+        stall, has_stepped_down, oldest_read, oldest_write, oldest_sync, last_sync_age, damage,
+        is_repair_blocked, damaged_buckets, unreadable, damage_found, rebuilds, waits_for,
+        is_scrub_pending, scrubs, scrubbed_bytes, scrubbed_at_ms, scrub_error, ..
+    } }
     fields! { Exposed { address } }
     methods! { Exposed { check } }
     fields! { MemberStatus {
         id, name, address, zone, weight, state, incarnation, votes, is_leaving, share, hints, ..
     } }
     methods! { Node {
-        address, cancel, compact, entities, env, forecast, id, keep_snapshot, keep_stopped, layout,
-        leave, logs, member, owners, place, placing, problems, read_snapshot, ready,
-        release_snapshot, releases, remove, resume_writes, ring, set_quorum, shutdown,
-        snapshots_held, start, status, stop_blockers, stop_writes, store, stored_level, take_snapshot,
-        traffic,
-        upgrade,
+        abort_restore, accept_loss, address, cancel, compact, disk, disks, entities, env, failed,
+        forecast, id, keep_snapshot, keep_stopped, layout, leave, logs, member, owners, place,
+        placing, problems, read_snapshot, ready, release_snapshot, releases, remove, resume_writes,
+        ring, scrub, set_loading, set_quorum, set_states, shutdown, snapshots_held, start, status,
+        stop_blockers, stop_writes, store, stored_level, take_snapshot, traffic, upgrade,
+        voter_warning,
     } }
     fields! { NodeConfig {
         durable, network, env, name, cluster_name, listen, advertise, join, quorum,
         allow_weak_quorum, hashing, virtual_nodes, level, zone, weight, resolver, gather_timeout,
         keep_alive, read_lease, transfer_rate, collections, log_limits, allow_unprotected, security,
         gossip_keys, boot_id, timing, consensus, disk_patience, saver_silence, log_retention,
-        version, bootstrap, replace_by_name, ..
+        version, bootstrap, replace_by_name, scrub_interval, ..
     } }
     methods! { NodeConfig { new(&str, _), protect, protect_with } }
     variants! { NodeError {
         Store, Embedded, NoNode, LostIdentity, LostAlone, Entering, Recover, Exposed, ReadLease,
         OtherCluster, MixedFolder, Removed, Differs, Quorum, Layout, Transport, Membership,
-        Consensus, Found, Refused, JoinsItself, RunsElsewhere, Join, Update, SkipsRelease, ..
+        Consensus, Found, Refused, JoinsItself, RunsElsewhere, Join, Update, SkipsRelease,
+        FormerCluster, ..
     } }
     fields! { Release { version, level, .. } }
     fields! { Status {
@@ -336,19 +347,21 @@ mod node {
         moving_waits_for, saver, members, unavailable_buckets, voter_warning, zone_warning, ..
     } }
     variants! { StopBlocker {
-        Unreachable, Recovering, Logs, Hints, Rebalancing, NoRedundancy, Level, ..
+        Unreachable, Recovering, Logs, Hints, Rebalancing, NoRedundancy, Level, DiskStalled,
+        DiskDamaged, ..
     } }
     methods! { StoppedNode { force_voters, id, layout, open } }
     variants! { Unready {
         Store, Consensus, ConsensusWaits, Left, Apart, CutOff, OldFolder, LostWrites, Recovering,
-        CatchingUp, Changing, Ring, Entities, Minority, Upgrading, ..
+        CatchingUp, Changing, Ring, Entities, Minority, Upgrading, DiskStalled, DiskDamaged,
+        AwaitsCopies, ..
     } }
 }
 
 mod peers {
     use kvs_rng::peers::{Layouts, PeerError, Peers};
 
-    trait_items! { Layouts { current, fetch_newer, has_level } }
+    trait_items! { Layouts { current, fetch_newer, has_level, is_open } }
     fields! { PeerError { sent, reason } }
     trait_items! { Peers { call, is_up, protocol, check_supports_transactions } }
 }

@@ -68,9 +68,10 @@ mod board {
     use kvs_sort::board::{
         Alteration, BoardCommand, BoardError, BoardInfo, BoardRefusal, COLUMNS_MAX, Closing,
         Cohort, CohortEntry, CohortView, Column, ColumnType, Correction, Cycle, DATA_BYTES_MAX,
-        Direction, ENTRIES_MAX, Entry, KEEP_MAX, League, LeagueOptions, MEMBER_BYTES_MAX, Mode,
-        Movement, Number, Page, Period, PeriodInfo, PeriodKind, Query, RankStyle, Results, Rules,
-        Score, Start, Submission, Submitted, TYPE, Ties, UPDATES_MAX, Updated, closings_feed,
+        Direction, ENTRIES_MAX, Entry, Found, KEEP_MAX, League, LeagueOptions, MEMBER_BYTES_MAX,
+        Mode, Movement, Number, Page, Period, PeriodInfo, PeriodKind, Query, RankStyle, Results,
+        Rules, Score, Start, Submission, Submitted, TYPE, Ties, UPDATES_MAX, Updated,
+        closings_feed,
     };
 
     fields! { Alteration { keep, limit, .. } }
@@ -79,7 +80,8 @@ mod board {
     } }
     variants! { BoardCommand {
         Declare, Submit, Remove, Clear, CloseSeason, Roll, Cleanup, Outbox, Info, Read, ConfirmOpen,
-        Restore, Rewind, ..
+        Restore, Rewind, SubmitUnranked, Correct, Alter, Trim, SetData, Erase, Find, ReadAll,
+        SetTiers, ..
     } }
     variants! { BoardError { Refused, Dba, .. } }
     methods! { BoardError { is_conflict, is_retryable, outcome } }
@@ -106,6 +108,7 @@ mod board {
     variants! { Cycle { AllTime, Daily, Weekly, Monthly, Season } }
     variants! { Direction { HighFirst, LowFirst } }
     fields! { Entry<String, i64> { rank, list_rank, top_percent, member, score, data, .. } }
+    fields! { Found { periods, has_tier, has_more } }
     fields! { League { cohort, tiers, promote, relegate, .. } }
     methods! { League { new, promote, relegate, tiers } }
     fields! { LeagueOptions { relegate_inactive, promote_min, .. } }
@@ -118,7 +121,7 @@ mod board {
         decode::<String, i64>, decode_with::<String, i64>(_, fn(&kvs::OrderedBytes) -> _),
     } }
     methods! { Period {
-        ALL_TIME, DAY, HOUR, MONTH, SEASON, WEEK, YEAR, ago, cycle, kind, open, season,
+        ALL_TIME, DAY, HOUR, MONTH, SEASON, WEEK, YEAR, ago, cycle, is_relative, kind, open, season,
     } }
     fields! { PeriodInfo { id, members, starts_ms, ends_ms, is_closed, .. } }
     variants! { PeriodKind { AllTime, Daily, Weekly, Monthly, Season, Hourly, Yearly, .. } }
@@ -130,9 +133,10 @@ mod board {
     } }
     fields! { Rules { columns, ties, periods, zone, keep, limit, .. } }
     methods! { Rules {
-        closings(_, &str), closings_feed, keep, kinds, league, league_kind, league_options,
-        league_rules, limit, new(Vec<_>), period_kinds(_, Vec<_>), period_start, periods(_, Vec<_>),
-        promote_min(_, i64), relegate_inactive, shared_feed, start, ties, zone(_, &str),
+        closings(_, &str), closings_feed, has_closings, keep, kinds, league, league_kind,
+        league_options, league_rules, limit, new(Vec<_>), period_kinds(_, Vec<_>), period_start,
+        periods(_, Vec<_>), promote_min(_, i64), relegate_inactive, shared_feed, start, ties,
+        zone(_, &str),
     } }
     trait_items! { Score { to_columns, from_columns } }
     fields! { Submission<String, i64> { member, score, data } }

@@ -39,10 +39,10 @@ mod root {
         put_all::<String, String>(_, Vec<_>), put_for::<String>(_, &str, _, _),
         put_with::<String>(_, &str, _, _), put_with_token::<String>(_, &str, _, _), ready,
         record_page, record_versions(_, &str), records, register::<String>(_, &str), remove_index,
-        reserve_guard, restore_with_report(_, &str, _, fn(_) -> _), save(_, &str, fn(_) -> _),
-        save_online(_, &str, fn(_) -> _), save_until(_, &str, fn(_) -> _, Done<()>),
-        selected_database, sharding, shutdown, sorted::<String>(_, &str),
-        table::<String, String>(_, &str, _),
+        remove_with_contents, reserve_guard, restore_with_report(_, &str, _, fn(_) -> _),
+        save(_, &str, fn(_) -> _), save_online(_, &str, fn(_) -> _),
+        save_until(_, &str, fn(_) -> _, Done<()>), selected_database, sharding, shutdown,
+        sorted::<String>(_, &str), table::<String, String>(_, &str, _),
         transact::<(), kvs::Error, Done<_>>(_, Vec<&str>, fn(_) -> _),
         transact_once::<String, kvs::DbaError, Done<_>>(_, Vec<&str>, _, &String, fn(_) -> _),
         transaction(_, Vec<&str>), type_of(_, &str), zset::<String>(_, &str),
@@ -81,12 +81,13 @@ mod client {
 mod cluster {
     use kvs::cluster::{
         CLUSTER_NAME_MAX, CausalToken, CertificateError, Certificates, Change, ClusterConfig,
-        ClusterId, Condition, DiskRoom, EngineStats, Exposed, Forecast, GossipKey, Hashing,
-        HashingError, KeyError, LastWriteWins, Layout, Level, Logs, Member, MemberStatus, Merge,
-        Node, NodeConfig, NodeError, NodeId, Owner, OwnerCallError, Owners, PeerCounters,
-        ProposeError, Prospect, Quorum, READ_LEASE, RegionHandler, Release, Resolved, Resolver,
-        Ring, RingState, Security, Sibling, Siblings, State, Status, StopBlocker, StoppedNode,
-        Unready, group, sharding, stopped_node,
+        ClusterId, Condition, DatabaseState, DatabaseStates, DiskRoom, DiskStatus, EngineStats,
+        Exposed, Forecast, GossipKey, Hashing, HashingError, KeyError, LastWriteWins, Layout,
+        Level, Loading, Logs, Member, MemberStatus, Merge, Node, NodeConfig, NodeError, NodeId,
+        Owner, OwnerCallError, Owners, PeerCounters, ProposeError, Prospect, Quorum, READ_LEASE,
+        RegionHandler, Release, Resolved, Resolver, Ring, RingState, SCRUB_INTERVAL, Security,
+        Sibling, Siblings, State, Status, StopBlocker, StoppedNode, Unready, group, sharding,
+        stopped_node,
     };
 
     use kvs::cluster::{ClusterKeyError, KeyFingerprint, KeyFingerprints};
@@ -137,7 +138,7 @@ mod limits {
         BATCH_BYTES_MAX, BATCH_OPS_MAX, CLUSTERING_BYTES_MAX, ELEMENT_LENGTH, LimitError,
         MEMBER_LENGTH, PAGE_BYTES_MAX, PAGE_ROWS_MAX, PARTITION_BYTES_MAX, TRANSACTION_OPS_MAX,
         VALUE_BYTES_MAX, VALUE_LENGTH, at_most, check_clustering, check_partition,
-        check_transaction, check_value,
+        check_transaction, check_value, transaction_bytes_max, transaction_ops_max,
     };
 }
 
@@ -155,7 +156,7 @@ mod search {
         ANSWER_BYTES_MAX, Answer, Attribute, COUNTS_MAX, DOCUMENT_BYTES_MAX, FIELDS_MAX, Fields,
         Found, HASH_QUERY_BYTES_MAX, HITS_MAX, HashQuery, HashSchema, Highlight, Hit, Index,
         KEY_BYTES_MAX, KEYWORD_BYTES_MAX, LANGUAGES, Language, QUERY_BYTES_MAX, QUERY_DEPTH_MAX,
-        Replacement, Request, Search, SearchError, Verified, index_in,
+        Replacement, Request, Search, SearchError, Verified, directory_of, index_in,
     };
 }
 
@@ -199,7 +200,7 @@ mod board {
         Closing, Cohort, CohortEntry, CohortView, Column, ColumnType, Correction, Cycle,
         DATA_BYTES_MAX, Direction, ENTRIES_MAX, Entry, KEEP_MAX, League, LeagueOptions,
         MEMBER_BYTES_MAX, Membership, Memberships, Mode, Movement, Number, Page, Period,
-        PeriodInfo, PeriodKind, RankStyle, Results, Rules, Score, Start, Submission, Submit,
+        PeriodInfo, PeriodKind, Query, RankStyle, Results, Rules, Score, Start, Submission, Submit,
         Submitted, TYPE, Ties, UPDATES_MAX, Updated, closings_feed,
     };
 }
