@@ -67,7 +67,8 @@ impl Kvs {
     ///
     /// # Errors
     /// Those of [`transact`](Self::transact); [`DbaError::CommandReused`] if one of the entities has seen `key` with other
-    /// arguments; [`DbaError::Limit`] for a value of more than 15 MiB. An error of `body` isn't stored.
+    /// arguments; [`DbaError::Limit`] for a value of more than 15 MiB; [`DbaError::Ring`] if a restore has undone an earlier
+    /// call on only some of the entities. An error of `body` isn't stored.
     pub async fn transact_once<T, E, F>(
         &self,
         ids: impl IntoIterator<Item = impl Into<Vec<u8>>>,

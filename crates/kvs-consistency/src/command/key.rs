@@ -75,6 +75,10 @@ impl KeyCommand {
                 Some(reply) => Answer::from_bytes(reply),
                 None => Answer::value(None::<Bytes>),
             },
+            Self::StoreReply { request, reply: None } => {
+                let absent = Answer::value(None::<Bytes>).into_bytes();
+                Answer::value(idempotency::store_new(&rows, &request, &absent, now_ms).await?)
+            }
             Self::StoreReply { request, reply } => {
                 let reply = Answer::value(reply).into_bytes();
                 Answer::value(idempotency::store(&rows, &request, &reply, now_ms).await?)

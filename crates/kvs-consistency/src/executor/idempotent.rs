@@ -2,6 +2,9 @@
 //!
 //! Such a transaction first looks for the reply to an earlier attempt. If there is none, it runs its commands and stores its own
 //! reply with their writes.
+//!
+//! The lowest name gets the reply, and every other name gets only the key. A restore of the lowest name deletes the reply, so the
+//! other names refuse to store the key twice. Otherwise a retry would repeat the writes that the restore hasn't undone.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,11 +12,11 @@ use std::sync::Arc;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::idempotency::IdempotentRequest;
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, DbaError, Result, Value};
+use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
 
 use super::{Executor, Transaction};
 use crate::protocol::KeyCommand;
-use crate::registry::Command;
+use crate::registry::{Command, Failure};
 
 impl Executor {
     /// Like [`transact`](Self::transact), but commits at most once for `request`. A later call with the same `names` and
@@ -104,7 +107,8 @@ impl Transaction {
     /// ```
     ///
     /// # Errors
-    /// [`CommandReused`](DbaError::CommandReused) if one of the entities has seen the key with a different request, and
+    /// [`CommandReused`](DbaError::CommandReused) if one of the entities has seen the key with a different request,
+    /// [`Ring`](DbaError::Ring) if a restore has undone an earlier attempt on only some of the entities, and
     /// [`Limit`](DbaError::Limit) for a reply of more than 15 MiB. Drop the transaction then.
     pub async fn store_reply(
         &self,
@@ -113,16 +117,45 @@ impl Transaction {
         reply: Vec<u8>,
     ) -> Result<()> {
         let mut reply = Some(Bytes(reply));
-        for name in names {
-            // Only the lowest name gets the reply.
-            let (request, reply) = (request.clone(), reply.take());
-            let command = Command::Key(KeyCommand::StoreReply { request, reply });
-            match self.handles.run_checked(&self.selected().qualify(name).into(), command).await {
-                Ok(answer) => answer.take::<()>()?,
-                // The transaction has failed, perhaps in an earlier command. Its commit reports the first error.
-                Err(_) => break,
+        // The lowest name comes last, so that `check_repeat` sees only an earlier attempt's reply.
+        for (index, name) in names.iter().enumerate().rev() {
+            let reply = reply.take_if(|_| index == 0);
+            let command = Command::Key(KeyCommand::StoreReply { request: request.clone(), reply });
+            let stored =
+                self.handles.run_checked(&self.selected().qualify(name).into(), command).await;
+            // The transaction has failed, perhaps in an earlier command. Its commit reports the first error.
+            let Ok(answer) = stored else { break };
+            match answer.take::<()>() {
+                Err(Failure::Dba(DbaError::CommandReused { .. })) if index > 0 => {
+                    Box::pin(self.check_repeat(names, name, request)).await?;
+                }
+                stored => stored?,
             }
         }
         Ok(())
+    }
+
+    /// Called when `name` has the key of `request` already. Fails unless the transaction replaces its own stored reply.
+    async fn check_repeat(
+        &self,
+        names: &BTreeSet<Vec<u8>>,
+        name: &[u8],
+        request: &IdempotentRequest,
+    ) -> Result<()> {
+        // This fails if the key belongs to a different request.
+        self.stored_reply(&BTreeSet::from([name.to_vec()]), request).await?;
+        if self.stored_reply(names, request).await?.is_some() {
+            return Ok(());
+        }
+        let name = name.escape_ascii().to_string();
+        Err(DbaError::Ring {
+            operation: "transaction",
+            reason: format!(
+                "an earlier attempt may have been applied in part: {name:?} has its idempotency key, but a restore or a flush has \
+                 removed its reply from another key. It was not applied again; check the data, and use a new idempotency key"
+            ),
+            outcome: Outcome::Unknown,
+            is_retryable: false,
+        })
     }
 }

@@ -57,7 +57,7 @@ pub enum KeyCommand {
     StoreReply {
         /// See [`FindReply`](Self::FindReply).
         request: IdempotentRequest,
-        /// The reply, or `None` if another entity of the transaction has it.
+        /// The reply, or `None` if another entity of the transaction has it. `None` is refused if this entity has the key already.
         reply: Option<Bytes>,
     },
     /// Returns the entity's optional [`Shapes`](kvs_core::codec::Shapes).

@@ -71,8 +71,48 @@ pub async fn store(
     reply: &[u8],
     now_ms: u64,
 ) -> Result<()> {
+    let earlier = read(rows, request).await?.map(|(expiry, _)| expiry);
+    replace(rows, request, earlier, reply, now_ms).await
+}
+
+/// Like [`store`], but replaces only a reply whose window has passed.
+///
+/// ```
+/// # use std::sync::Arc;
+/// # use kvs_core::entity::{Rows, idempotency};
+/// # use kvs_core::{IdempotencyKey, RowKind, Store};
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// # let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"orders");
+/// let request = IdempotencyKey::new("order-7")?.request(b"two tickets");
+/// idempotency::store_new(&rows, &request, b"row 12", 0).await?;
+/// assert!(idempotency::store_new(&rows, &request, b"row 13", 1).await.is_err());
+/// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+/// ```
+///
+/// # Errors
+/// Those of [`store`], and [`CommandReused`](DbaError::CommandReused) for the same request too.
+pub async fn store_new(
+    rows: &Rows,
+    request: &IdempotentRequest,
+    reply: &[u8],
+    now_ms: u64,
+) -> Result<()> {
+    match read(rows, request).await?.map(|(expiry, _)| expiry) {
+        Some(expiry) if u64::from_be_bytes(expiry) >= now_ms => Err(reused(rows, request)),
+        earlier => replace(rows, request, earlier, reply, now_ms).await,
+    }
+}
+
+/// Writes `reply`. `earlier` is the encoded expiry time of the reply that it replaces.
+async fn replace(
+    rows: &Rows,
+    request: &IdempotentRequest,
+    earlier: Option<[u8; 8]>,
+    reply: &[u8],
+    now_ms: u64,
+) -> Result<()> {
     let mut batch = Batch::new().making_room();
-    if let Some((expiry, _)) = read(rows, request).await? {
+    if let Some(expiry) = earlier {
         // The old index entry would reclaim the new reply too early.
         batch = batch.delete(expiry_key(expiry, &hash(request)));
     }
@@ -145,11 +185,15 @@ async fn read(rows: &Rows, request: &IdempotentRequest) -> Result<Option<([u8; 8
         Some((expiry, digest, reply)) if digest == request.digest => {
             Ok(Some((expiry, reply.to_vec())))
         }
-        Some(_) => Err(DbaError::CommandReused {
-            id: format!("\"{}\"", request.key.text.0.escape_ascii()),
-            name: rows.name().escape_ascii().to_string(),
-        }),
+        Some(_) => Err(reused(rows, request)),
         None => Err(DbaError::decode("stored reply", "it is truncated or has an unknown version")),
+    }
+}
+
+fn reused(rows: &Rows, request: &IdempotentRequest) -> DbaError {
+    DbaError::CommandReused {
+        id: format!("\"{}\"", request.key.text.0.escape_ascii()),
+        name: rows.name().escape_ascii().to_string(),
     }
 }
 
@@ -232,6 +276,16 @@ mod tests {
         assert!(find(&rows, &request("k")).await.unwrap().is_some());
         reclaim(&rows, 2 * HOUR_MS + 1).await.unwrap();
         assert!(rows.scan(&Scan::all()).await.unwrap().is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_new_reply_replaces_only_an_expired_one() {
+        let rows = rows();
+        store_new(&rows, &request("k"), b"old", 0).await.unwrap();
+        store_new(&rows, &request("k"), b"new", HOUR_MS).await.unwrap_err();
+        store_new(&rows, &request("k"), b"new", HOUR_MS + 1).await.unwrap();
+        reclaim(&rows, HOUR_MS + 1).await.unwrap();
+        assert_eq!(find(&rows, &request("k")).await.unwrap().unwrap(), b"new");
     }
 
     #[test]

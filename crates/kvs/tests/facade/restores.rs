@@ -145,6 +145,49 @@ async fn a_retry_counts_once_after_an_embedded_restore() {
     retries_count_once(&Kvs::memory(), &directory.path().join("zip")).await;
 }
 
+/// Retries a transaction after restores of only one of its two keys. `{p}coins` is the one that stores the reply.
+async fn a_split_transaction_is_not_repeated(kvs: &Kvs, path: &Path) {
+    let (names, key) = (["{p}coins", "{p}items"], IdempotencyKey::new("hat").unwrap());
+    let buy = async || {
+        let bought = kvs.transact_once(names, &key, &7_i64, |tx| async move {
+            tx.register::<i64>("{p}coins").increment(-7).await?;
+            Ok::<_, Error>(tx.register::<i64>("{p}items").increment(1).await?)
+        });
+        bought.await
+    };
+    let get = async |name: &str| kvs.register::<i64>(name).get().await.unwrap().unwrap();
+    let state = async || (get("{p}coins").await, get("{p}items").await);
+    kvs.increment("{p}coins", 100).await.unwrap();
+    kvs.increment("{p}items", 1).await.unwrap();
+    kvs.save(path, |_| {}).await.unwrap();
+
+    for replace in [false, true] {
+        let restore = async |name: &str| {
+            let options = RestoreOptions::default().name(name).replace(replace);
+            kvs.restore(path, &options, |_| {}).await.unwrap();
+        };
+        assert_eq!((buy().await.unwrap(), state().await), (2, (93, 2)));
+        restore("{p}coins").await;
+        let error = buy().await.unwrap_err();
+        assert!(!error.is_retryable() && error.to_string().contains("applied in part"), "{error}");
+        assert_eq!(state().await, (100, 2));
+
+        // Now all of it is undone.
+        restore("{p}items").await;
+        assert_eq!((buy().await.unwrap(), state().await), (2, (93, 2)));
+
+        restore("{p}items").await;
+        assert_eq!((buy().await.unwrap(), state().await), (2, (93, 1)));
+        restore("{p}coins").await;
+    }
+}
+
+#[tokio::test]
+async fn an_embedded_store_does_not_repeat_a_split_transaction() {
+    let directory = tempfile::tempdir().unwrap();
+    a_split_transaction_is_not_repeated(&Kvs::memory(), &directory.path().join("zip")).await;
+}
+
 #[tokio::test]
 async fn users_are_kept_unless_there_are_none_or_the_options_replace_them() {
     use RestoredUsers::{Kept, Loaded, Replaced};
@@ -201,6 +244,14 @@ mod cluster {
         let directory = tempfile::tempdir().unwrap();
         let kvs = start_node(directory.path()).await;
         retries_count_once(&kvs, &directory.path().join("zip")).await;
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_node_does_not_repeat_a_split_transaction() {
+        let directory = tempfile::tempdir().unwrap();
+        let kvs = start_node(directory.path()).await;
+        a_split_transaction_is_not_repeated(&kvs, &directory.path().join("zip")).await;
         kvs.shutdown().await;
     }
 
