@@ -189,7 +189,7 @@ fn a_backup_without_snapshots_blocks_writes_until_it_is_interrupted() {
     let shown = cluster.output(&["ring", "status"]);
     let shown = String::from_utf8_lossy(&shown.stdout);
     assert!(shown.contains("blocked while somebody, through n2, backs up the cluster"), "{shown}");
-    assert!(shown.contains("read-only"), "{shown}");
+    assert!(shown.contains("readonly"), "{shown}");
     let file = cluster.file("all.zip");
     let refused = cluster.output(&["dump", "save", &file]);
     assert_fails(&refused, "somebody, through n2, is already backing up");

@@ -276,7 +276,7 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         ("buckets", status.buckets.map(|buckets| buckets.to_string())),
         ("hash tags", status.groups.map(|groups| if groups { "yes" } else { "no" }.to_owned())),
         ("quorum", Some(format!("{},{},{} (N,W,R)", quorum.n, quorum.w, quorum.r))),
-        ("state", Some(status.label().to_owned())),
+        ("state", Some(format!("{} ({})", status.label(), status.state.name()))),
         ("standby", status.standby.then(|| standby.to_owned())),
         ("unavailable", status.unavailable()),
         ("not ready", Some(status.problems.join(". Also: ")).filter(|text| !text.is_empty())),
