@@ -38,8 +38,8 @@ struct StartRequest {
     /// `name` or `prefix` selects. The cluster is read-only during such a load.
     #[serde(default)]
     replace: bool,
-    /// Whether a load replaces the cluster's users with the archive's. By default, only a load of the whole archive does so,
-    /// in a cluster that has never had users.
+    /// Whether a load replaces the cluster's users with the archive's. By default, only a load of the whole archive does so:
+    /// if the cluster has never had users, or with `replace` if the archive doesn't have this cluster's ID.
     replace_users: Option<bool>,
     /// The only key that a load restores.
     name: Option<String>,

@@ -10,8 +10,10 @@ pub(super) const NAME: &str = "manifest.json";
 pub(super) const TAKEN: &str = "taken_ms=";
 /// What follows in a replayed archive, before the time of its records.
 pub(super) const RECORDS_TAKEN: &str = " records_ms=";
-/// The zip comment of the first part, if the archive has the stored replies.
+/// A word in the zip comment of the first part, if the archive has the stored replies.
 pub(super) const HAS_REPLIES: &str = "replies";
+/// The start of another word there, which continues with the id of the cluster that was saved.
+pub(super) const CLUSTER: &str = "cluster=";
 /// The manifest size that is always allowed, in bytes: enough for about half a million parts.
 const BYTES_MAX: u64 = 64 << 20;
 /// A larger archive may have a manifest of up to 1/16 of its size. A part takes 150 bytes in the manifest, and

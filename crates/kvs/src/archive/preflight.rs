@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use kvs_core::DbaError;
 use kvs_macros::boxed;
 use serde::Deserialize;
 
@@ -14,6 +15,7 @@ use crate::kvs::{Kvs, Mode};
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Destination {
+    cluster_id: Option<String>,
     level: Option<u16>,
     databases: Vec<ClosedDatabase>,
 }
@@ -44,7 +46,13 @@ impl Kvs {
         }
     }
 
-    async fn destination(&self) -> Result<Destination> {
+    /// Returns the id of the cluster, or `None` for an embedded store.
+    #[boxed]
+    pub(super) async fn cluster_id(&self) -> Result<Option<String>, DbaError> {
+        Ok(self.destination().await?.cluster_id)
+    }
+
+    async fn destination(&self) -> Result<Destination, DbaError> {
         Ok(match &self.mode {
             Mode::Embedded { .. } => Destination::default(),
             #[cfg(feature = "cluster")]
@@ -55,12 +63,13 @@ impl Kvs {
                     _ => None,
                 };
                 let level = node.layout().map(|layout| layout.level().number());
-                Destination { level, databases: vec![ClosedDatabase { to }] }
+                let cluster_id = node.layout().map(|layout| layout.cluster().to_string());
+                Destination { cluster_id, level, databases: vec![ClosedDatabase { to }] }
             }
             #[cfg(feature = "client")]
             Mode::Client(servers) => match servers.ring_status().await {
                 Ok(status) => serde_json::from_str(&status).unwrap_or_default(),
-                Err(error) if error.is_retryable() => return Err(error.into()),
+                Err(error) if error.is_retryable() => return Err(error),
                 // A user who may not read the status can still restore.
                 Err(_) => Destination::default(),
             },

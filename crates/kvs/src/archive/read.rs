@@ -72,6 +72,8 @@ pub(super) struct ArchiveReader {
     pub(super) records_ms: Option<u64>,
     /// Whether it has the stored replies, which earlier releases left out for a cluster.
     pub(super) has_replies: bool,
+    /// The id of the cluster that was saved. Embedded stores have none, and earlier releases left it out.
+    pub(super) cluster_id: Option<String>,
 }
 
 impl ArchiveReader {
@@ -102,16 +104,18 @@ impl ArchiveReader {
             check_group(&mut zip, &manifest, group, visitor).map_err(damaged)?;
         }
         visitor.finish().map_err(|error| damaged(error.to_string()))?;
-        let has_replies = manifest.implies_replies()
-            || zip
-                .by_name(&manifest::part_name(0))
-                .is_ok_and(|it| it.comment() == manifest::HAS_REPLIES);
+        let first = zip.by_name(&manifest::part_name(0)).ok();
+        let words = first.map(|it| it.comment().to_owned()).unwrap_or_default();
+        let has_replies =
+            manifest.implies_replies() || words.split(' ').any(|it| it == manifest::HAS_REPLIES);
+        let cluster_id =
+            words.split(' ').find_map(|it| it.strip_prefix(manifest::CLUSTER)).map(str::to_owned);
         let entry = zip.by_name(manifest::NAME).ok();
         let comment = entry.map(|it| it.comment().to_owned()).unwrap_or_default();
         let times = comment.strip_prefix(manifest::TAKEN).unwrap_or_default();
         let (taken, records) = times.split_once(manifest::RECORDS_TAKEN).unwrap_or((times, ""));
         let (taken_ms, records_ms) = (taken.parse().ok(), records.parse().ok());
-        Ok(Self { path, zip, manifest, taken_ms, records_ms, has_replies })
+        Ok(Self { path, zip, manifest, taken_ms, records_ms, has_replies, cluster_id })
     }
 
     /// Opens the zip file of `length` bytes, and checks its manifest.

@@ -20,7 +20,7 @@ use super::plan::Plan;
 use super::read::ArchiveReader;
 use super::replies::load_embedded;
 use super::selection::{RestoreOptions, Selection};
-use super::users::{LoadUsers, RestoredUsers};
+use super::users::RestoredUsers;
 use super::{ArchiveError, Progress, orphans};
 use crate::error::{Error, Result};
 use crate::kvs::{Kvs, Mode};
@@ -65,7 +65,7 @@ impl Kvs {
     ///
     /// A loaded record replaces the record with the same key, and a loaded entity replaces the whole entity with the
     /// same name. Everything else stays. Data that has expired since the backup is skipped, and the chunks of files in
-    /// replaced directories are deleted at the end. Only a store that has never had users gets the archive's.
+    /// replaced directories are deleted at the end. A store that has users keeps them.
     ///
     /// The archive is verified in full before the first row is written. If a write fails after that, load the archive
     /// again. Don't run commands on the affected entities during the load.
@@ -84,8 +84,8 @@ impl Kvs {
     /// Like [`load`](Self::load), but can restore a part of the archive, and can replace the existing data.
     ///
     /// A [name](RestoreOptions::name) or [prefix](RestoreOptions::prefix) applies to the [database](Self::database) of this
-    /// handle. A directory is restored with its files, and the search index `x` has the name `search/x`. The store keeps its
-    /// users, unless you [replace them](RestoreOptions::replace_users).
+    /// handle. A directory is restored with its files, and the search index `x` has the name `search/x`. A replacing restore of
+    /// another cluster's whole archive also [replaces the users](RestoreOptions::replace_users).
     ///
     /// With [`replace`](RestoreOptions::replace), the selected keys are deleted first. A cluster then refuses all other writes
     /// until the restore has finished. From feature level 5 on, it also refuses reads of the selected keys.
@@ -151,7 +151,7 @@ impl Kvs {
         options: &RestoreOptions,
         progress: impl FnMut(Progress) + Send + 'static,
     ) -> Result<RestoreReport> {
-        let (path, load_users) = (path.as_ref(), LoadUsers::of(options));
+        let path = path.as_ref();
         let selection =
             Selection { database: self.selected_database(), keys: options.keys.clone() };
         let plan = Plan::new(selection, self.env.clock.clone());
@@ -171,7 +171,7 @@ impl Kvs {
             None => Some(REPLIES_REFUSED),
             Some(_) => (!archive.has_replies).then_some(REPLIES_MISSING),
         };
-        let records_ms = archive.records_ms;
+        let (records_ms, origin) = (archive.records_ms, archive.cluster_id.clone());
         let pages = plan.select(archive.pages(progress));
         let loaded = match options.replace {
             true => store.replace_with(path, &plan, pages).await?,
@@ -190,7 +190,7 @@ impl Kvs {
             retry_warning,
         };
         if let Some(list) = plan.users {
-            let users = store.load_users(list, load_users).await.map_err(halfway)?;
+            let users = store.load_users(list, origin, options).await.map_err(halfway)?;
             report.rows += u64::from(users != RestoredUsers::Kept);
             report.users = Some(users);
         }

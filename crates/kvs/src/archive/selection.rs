@@ -34,7 +34,9 @@ impl RestoreOptions {
 
     /// Sets whether the archive's users replace those of the store. That brings back removed users and old passwords.
     ///
-    /// Without this option, only a full restore loads them, and only into a store that has never had users.
+    /// Without this option, a partial restore never loads them. A full restore of the store's own archive loads them only if the
+    /// store has never had users. A full restore of another cluster's archive, or of one that release 0.1.2 has saved, loads them with
+    /// [`replace`](Self::replace), or if the cluster has no users.
     /// [`Kvs::restore_with_report`](crate::Kvs::restore_with_report) has an example.
     #[must_use]
     pub fn replace_users(self, replace_users: bool) -> Self {

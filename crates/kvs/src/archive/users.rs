@@ -1,7 +1,8 @@
 //! Decides whether a restore loads the archive's users, and loads them.
 //!
 //! A store doesn't record which passwords it has revoked. So once it has stored users, even if it has removed them all again,
-//! only an explicit option replaces them.
+//! only an explicit option replaces them with those of its own archive. Another cluster's archive brings its users along, because
+//! that cluster's applications sign in with them. Embedded stores have no id, so they all count as one store.
 
 use kvs_collections::register::RegisterCommand;
 use kvs_core::Result;
@@ -46,18 +47,23 @@ impl RestoredUsers {
 
 /// When a restore loads the archive's users.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum LoadUsers {
+enum LoadUsers {
     Never,
     /// Only if the store has never had users.
     IfNew,
+    /// Only if the store has no users now.
+    IfNone,
     Always,
 }
 
 impl LoadUsers {
-    pub(super) fn of(options: &RestoreOptions) -> Self {
+    /// `is_own` says whether the archive was saved from the store that is being restored.
+    fn of(options: &RestoreOptions, is_own: bool) -> Self {
         match (options.replace_users, &options.keys) {
             (Some(true), _) => Self::Always,
-            (None, Keys::All) => Self::IfNew,
+            (None, Keys::All) if is_own => Self::IfNew,
+            (None, Keys::All) if options.replace => Self::Always,
+            (None, Keys::All) => Self::IfNone,
             _ => Self::Never,
         }
     }
@@ -78,21 +84,28 @@ fn has_users(list: &[u8]) -> bool {
 }
 
 impl Kvs {
-    /// Stores the encoded users `list`, if `when` allows it.
+    /// Stores the encoded users `list` from an archive of the cluster `origin`, if `options` allow it.
     #[boxed]
-    pub(super) async fn load_users(&self, list: Vec<u8>, when: LoadUsers) -> Result<RestoredUsers> {
+    pub(super) async fn load_users(
+        &self,
+        list: Vec<u8>,
+        origin: Option<String>,
+        options: &RestoreOptions,
+    ) -> Result<RestoredUsers> {
+        let when = LoadUsers::of(options, origin == self.cluster_id().await?);
         if when == LoadUsers::Never {
             return Ok(RestoredUsers::Kept);
         }
         let (register, list) = (self.entities().all_databases().register::<Raw>(USERS), Raw(list));
         let current = register.get().await?;
+        let had_users = current.as_ref().is_some_and(|Raw(current)| has_users(current));
         if when == LoadUsers::Always {
             register.set(&list).await?;
-            let had_users = current.is_some_and(|Raw(current)| has_users(&current));
             return Ok(if had_users { RestoredUsers::Replaced } else { RestoredUsers::Loaded });
         }
+        let may_load = if when == LoadUsers::IfNew { current.is_none() } else { !had_users };
         // An admin may be adding the first user concurrently.
-        let is_loaded = current.is_none() && register.compare_and_set(None, Some(&list)).await?;
+        let is_loaded = may_load && register.compare_and_set(current.as_ref(), Some(&list)).await?;
         Ok(if is_loaded { RestoredUsers::Loaded } else { RestoredUsers::Kept })
     }
 }

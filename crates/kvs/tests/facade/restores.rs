@@ -379,6 +379,35 @@ mod cluster {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    async fn a_replacing_restore_loads_the_users_of_another_cluster() {
+        use RestoredUsers::{Kept, Loaded, Replaced};
+
+        let directory = tempfile::tempdir().unwrap();
+        let (path, merge) = (directory.path().join("zip"), RestoreOptions::default);
+        let [old, new, none] = [1, 2, 0].map(|count| kvs::Raw(vec![1, 0, count]));
+        let lost = start_node(&directory.path().join("lost")).await;
+        lost.register::<kvs::Raw>(kvs::internal::USERS).set(&old).await.unwrap();
+        lost.save(&path, |_| {}).await.unwrap();
+        lost.shutdown().await;
+
+        let kvs = start_node(&directory.path().join("rebuilt")).await;
+        let users = kvs.register::<kvs::Raw>(kvs::internal::USERS);
+        for (current, options, expected) in [
+            (&new, merge(), Kept),
+            (&new, merge().replace(true).replace_users(false), Kept),
+            (&new, merge().replace(true), Replaced),
+            (&none, merge(), Loaded),
+        ] {
+            users.set(current).await.unwrap();
+            let report = kvs.restore_with_report(&path, &options, |_| {}).await.unwrap();
+            assert_eq!(report.users, Some(expected), "{options:?}");
+            let after = if expected == Kept { current } else { &old };
+            assert_eq!(users.get().await.unwrap().as_ref(), Some(after), "{options:?}");
+        }
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     async fn only_a_restore_that_is_asked_to_replace_the_users_changes_them() {
         let directory = tempfile::tempdir().unwrap();
         let kvs = start_node(directory.path()).await;

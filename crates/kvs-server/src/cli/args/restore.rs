@@ -30,11 +30,11 @@ pub(crate) struct RestoreArgs {
     /// Confirm that --replace may delete data that is not in the archive
     #[arg(long, requires = "replace")]
     pub(crate) delete_current_data: bool,
-    /// Replace the cluster's users with the archive's, which brings back removed users and old passwords. Otherwise
-    /// only a full restore loads them, into a cluster that has never had users
+    /// Replace the cluster's users with the archive's, which brings back removed users and old passwords. A full
+    /// restore does this anyway if the cluster has never had users, or with --replace if the archive doesn't have this cluster's id
     #[arg(long, conflicts_with = "keep_users")]
     pub(crate) replace_users: bool,
-    /// Don't restore the archive's users, even into a cluster that has never had users
+    /// Don't restore the archive's users, even from another cluster's archive or into a cluster without users
     #[arg(long)]
     pub(crate) keep_users: bool,
 }

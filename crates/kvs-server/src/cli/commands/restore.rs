@@ -177,7 +177,8 @@ pub(super) fn needs_confirmation(
         (true, Some(true)) => " The backup's users and passwords replace the current ones.",
         (true, None) => " If the backup has users, they replace the current ones.",
         (false, Some(true) | None) if !args.keep_users && !args.is_partial() => {
-            " The current users and passwords stay, unless you use --replace-users."
+            " If the backup has this cluster's id, the current users and passwords stay, unless you use --replace-users. Otherwise \
+             the backup's users replace them, unless you use --keep-users."
         }
         _ => "",
     };

@@ -47,6 +47,7 @@ impl Shipper {
         })?;
         let mut writer = ArchiveWriter::create(path, kvs.reserve_guard().await?).await?;
         writer.is_base = true;
+        writer.cluster_id = Some(layout.cluster().to_string());
         let snapshot = ClusterSnapshot::take(kvs).await?;
         let snapshot = snapshot.ok_or_else(|| {
             refused("a continuous backup needs a backend with snapshots on all nodes")

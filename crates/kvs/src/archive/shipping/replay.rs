@@ -83,6 +83,7 @@ impl Repository {
         let mut rows = Rows { sorter: Sorter::keeping_last(), flushes: BTreeMap::new(), bytes: 0 };
 
         let (file, (archive, ())) = self.archive(&base, ()).await?;
+        writer.cluster_id.clone_from(&archive.cluster_id);
         let (mut pages, mut count) = (archive.all_pages(|_| {}), 0);
         while let Some(page) = pages.try_next().await? {
             rows.check_space(reserve)?;
