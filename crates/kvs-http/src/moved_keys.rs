@@ -1,9 +1,7 @@
 //! Tells a missing key from one that has left with the move of database 0.
 
-use kvs::cluster::DatabaseState;
 use kvs::entities::Executor;
-use kvs::internal::states;
-use kvs::{DbaError, Kvs, Raw};
+use kvs::{DbaError, Raw};
 
 /// Fails if `key`, which a command on keys of any type has not found, may have moved.
 ///
@@ -17,14 +15,4 @@ pub(super) async fn check_not_moved(entities: &Executor, key: &str) -> Result<()
         Ok(_) | Err(DbaError::WrongType { .. }) => Ok(()),
         Err(error) => Err(error),
     }
-}
-
-/// Fails if the database is moving, or if it has moved and a listing of it `is_empty`. Otherwise a listing shows what has stayed.
-pub(super) async fn check_listing(kvs: &Kvs, is_empty: bool) -> Result<(), DbaError> {
-    let is_misleading = match states::of(kvs, kvs.entities().selected()) {
-        DatabaseState::Moving { .. } => true,
-        DatabaseState::Moved { .. } => is_empty,
-        _ => false,
-    };
-    if is_misleading { check_not_moved(kvs.entities(), "any").await } else { Ok(()) }
 }

@@ -612,6 +612,7 @@ impl Kvs {
     /// Streams the name and type of every entity (feed, sorted set, leaderboard, table, hash, register or directory)
     /// whose name starts with `prefix`. An embedded store yields them in order, a cluster bucket by bucket. An entity
     /// that exists for the whole scan is yielded exactly once. Records are not entities; see [`keys`](Self::keys).
+    /// In database 0, the stream ends with an error during a move of the keys, and afterwards if it has found nothing.
     ///
     /// ```
     /// use futures_util::TryStreamExt;

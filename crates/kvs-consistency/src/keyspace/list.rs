@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use futures_util::TryStreamExt;
 use futures_util::future::join_all;
+use futures_util::stream::try_unfold;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::{EntityName, KeyCount, Names, Place};
 use kvs_core::{BoxStream, Database, Result, stream};
 use kvs_macros::boxed;
 
 use crate::executor::Executor;
-use crate::registry::Command;
+use crate::registry::{Command, NO_PART};
 
 /// The name that listing commands are addressed to. The entity need not exist.
 pub(super) const ANY: &[u8] = b"names";
@@ -45,17 +46,17 @@ impl Executor {
     /// assert_eq!(names.len(), 1);
     /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
     /// ```
+    ///
+    /// # Errors
+    /// In database 0, the stream ends with an error if the keys are moving to another database, or if they have moved and the scan has
+    /// found nothing.
     pub fn names(&self, prefix: impl AsRef<[u8]>) -> BoxStream<'static, EntityName> {
-        let (this, prefix) = (self.clone(), Arc::<[u8]>::from(prefix.as_ref()));
-        walk(move |place| {
-            let (this, prefix) = (this.clone(), prefix.clone());
-            async move {
-                this.names_from(&prefix, place, PAGE).await.map(|page| (page.names, page.next))
-            }
-        })
+        let prefix = prefix.as_ref();
+        checked_listing(self, prefix, remaining_names(self, prefix))
     }
 
     /// Counts the entities of the executor's database, and those with a TTL. Reads every entity's header, but transfers no names.
+    /// Like [`names`](Self::names), it fails if a move of database 0 makes the result misleading.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -84,10 +85,12 @@ impl Executor {
             total.keys += keys;
             total.expiring += expiring;
         }
+        check_listing(self, b"", total.keys == 0).await?;
         Ok(total)
     }
 
-    /// Returns one page of [`names`](Self::names): at most `limit` of them, starting at the cursor `place`.
+    /// Returns one page of [`names`](Self::names): at most `limit` of them, starting at the cursor `place`. A page has only
+    /// the names that a move of database 0 has left, and reports no error for the others.
     #[boxed]
     pub async fn names_from(&self, prefix: &[u8], place: Place, limit: u32) -> Result<Names> {
         let command = Command::Names { prefix: Bytes(prefix.to_vec()), place, limit };
@@ -98,6 +101,42 @@ impl Executor {
         }
         Ok(page)
     }
+}
+
+/// Like [`Executor::names`], but lists what a move of database 0 has left there, even if that is nothing.
+pub fn remaining_names(entities: &Executor, prefix: &[u8]) -> BoxStream<'static, EntityName> {
+    let (this, prefix) = (entities.clone(), Arc::<[u8]>::from(prefix));
+    walk(move |place| {
+        let (this, prefix) = (this.clone(), prefix.clone());
+        async move { this.names_from(&prefix, place, PAGE).await.map(|page| (page.names, page.next)) }
+    })
+}
+
+/// Streams `names`, a listing of `prefix`, and then the error of [`check_listing`], if any.
+pub fn checked_listing(
+    entities: &Executor,
+    prefix: &[u8],
+    names: BoxStream<'static, EntityName>,
+) -> BoxStream<'static, EntityName> {
+    let first = (names, entities.clone(), prefix.to_vec(), true);
+    Box::pin(try_unfold(first, |(mut names, entities, prefix, is_empty)| async move {
+        match stream::next(&mut names).await {
+            Some(found) => found.map(|found| Some((found, (names, entities, prefix, false)))),
+            None => check_listing(&entities, &prefix, is_empty).await.map(|()| None),
+        }
+    }))
+}
+
+/// Fails if a move of database 0 makes a finished listing of `prefix` misleading. Jobs and listings of all databases always pass.
+///
+/// Only a node knows the state, so this lists `NO_PART`. That needs no other right than the listing, and older nodes reply with an
+/// empty page.
+pub async fn check_listing(entities: &Executor, prefix: &[u8], is_empty: bool) -> Result<()> {
+    if entities.hides_databases() {
+        let after = if is_empty { Vec::new() } else { vec![0] };
+        entities.names_from(prefix, Place { part: NO_PART, after }, 1).await?;
+    }
+    Ok(())
 }
 
 /// Streams the items of all pages of a listing. `fetch` returns the page at a cursor, and the next cursor. While buckets fit in

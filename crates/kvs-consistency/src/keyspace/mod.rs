@@ -7,4 +7,5 @@ mod replies;
 mod reply_loader;
 
 pub use dump::EntityLoader;
+pub use list::{check_listing, checked_listing, remaining_names};
 pub use replies::StoredReplies;

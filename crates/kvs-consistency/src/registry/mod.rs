@@ -34,6 +34,9 @@ pub(crate) use failure::{may_be_unsupported, needs_upgrade};
 pub(crate) use replies::{is_dumped_in_one_page, redact_marker, redact_row};
 pub(crate) use wire_error::WireError;
 
+/// A part that no store has, so a listing of it reaches no owner.
+pub(crate) const NO_PART: u32 = u32::MAX;
+
 registry! {
     /// Returns the entity's type as an optional string.
     TypeOf,

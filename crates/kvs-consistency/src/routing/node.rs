@@ -40,7 +40,7 @@ use crate::protocol::ReplyCommand;
 use crate::protocol::batch::{BYTES_MAX, COMMANDS_MAX, CONCURRENCY, Several};
 use crate::protocol::lease::LeaseCommand;
 use crate::protocol::transaction::Unchanged;
-use crate::registry::{Command, Failure, needs_upgrade};
+use crate::registry::{Command, Failure, NO_PART, needs_upgrade};
 use crate::reply::Answer;
 use crate::transaction::{self, OpenTransaction};
 use crate::waves::in_waves;
@@ -249,7 +249,7 @@ impl NodeEntities {
     ) -> Result<Option<(u32, Vec<u8>)>> {
         let next = self.store.cluster().part(place.part).await?;
         // `StoredReplies::of` asks for a part that no store has, also before it repeats an interrupted restore.
-        if options.restore.is_none() && place.part != u32::MAX {
+        if options.restore.is_none() && place.part != NO_PART {
             self.store.cluster().admit(prefix, Usage::List, None)?;
         }
         Ok(next)
@@ -397,6 +397,14 @@ impl Entities for NodeEntities {
             }
             Command::Names { .. } | Command::Count { .. } if Database::is_reserved(name) => {
                 return Box::pin(self.list_database(name, command, options)).await;
+            }
+            // `check_listing` ends a listing with this request.
+            Command::Names { prefix, place: Place { part: NO_PART, after }, .. } => {
+                let usage = Usage::Listed { is_empty: after.is_empty() };
+                return Ok(match self.store.cluster().admit(&prefix.0, usage, None) {
+                    Err(error) if options.restore.is_none() => Failure::from(error).into(),
+                    _ => Answer::value(Names::default()),
+                });
             }
             Command::Names { prefix, place, limit } => {
                 let listing = move |prefix, place| Command::Names { prefix, place, limit };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::entities::{Executor, Names, Place};
+use kvs::internal::remaining_names;
 use kvs::{BoxStream, DbaError, EntityName};
 use kvs_macros::boxed;
 
@@ -21,17 +22,18 @@ pub fn prefixes(user: &User, prefix: &[u8]) -> Vec<Vec<u8>> {
     readable
 }
 
-/// Like [`Executor::names`], for the names that the user may read.
+/// Like [`remaining_names`], for the names that the user may read.
 pub fn names(
     entities: &Executor,
     user: &Arc<User>,
     prefix: &[u8],
 ) -> BoxStream<'static, EntityName> {
     if sees_everything(user) {
-        return entities.names(prefix);
+        return remaining_names(entities, prefix);
     }
     let (entities, user, database) = (entities.clone(), user.clone(), entities.selected());
-    let names = stream::iter(prefixes(&user, prefix)).flat_map(move |it| entities.names(it));
+    let names =
+        stream::iter(prefixes(&user, prefix)).flat_map(move |it| remaining_names(&entities, &it));
     Box::pin(names.try_filter(move |found| ready(may_read(&user, database, &found.name))))
 }
 

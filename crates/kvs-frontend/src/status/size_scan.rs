@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
+use kvs::internal::remaining_names;
 use kvs::{CallOptions, Database, DbaError, EntityName, Files, Kvs, RecordPlace};
 use kvs_macros::boxed;
 use parking_lot::Mutex;
@@ -83,7 +84,7 @@ impl SizeScan {
     async fn entities(&self, kvs: &Kvs, throttle: &mut Throttle) -> kvs::Result<()> {
         for database in Database::all() {
             let kvs = kvs.database(database);
-            let mut batches = kvs.names("").try_ready_chunks(CONCURRENCY);
+            let mut batches = remaining_names(kvs.entities(), b"").try_ready_chunks(CONCURRENCY);
             while let Some(names) = batches.try_next().await.map_err(|failed| failed.1)? {
                 let measuring = names.into_iter().map(|name| self.entity(&kvs, name));
                 try_join_all(measuring.collect::<Vec<_>>()).await?;

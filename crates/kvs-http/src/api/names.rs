@@ -1,7 +1,8 @@
 //! `/v1/names`: lists, expires and deletes entities of any type.
 
 use kvs::entities::Place;
-use kvs::{CallOptions, Expiry, ExpiryCondition, Kvs};
+use kvs::internal::check_listing;
+use kvs::{CallOptions, Expiry, ExpiryCondition, Files, Kvs};
 use kvs_frontend::access::names_from;
 use kvs_frontend::parse::period::Period;
 use serde::Serialize;
@@ -9,7 +10,7 @@ use utoipa::ToSchema;
 
 use crate::auth::Caller;
 use crate::cursor::Cursor;
-use crate::moved_keys::{check_listing, check_not_moved};
+use crate::moved_keys::check_not_moved;
 use crate::parameter::TIME_MS_MAX;
 use crate::request::{Parameters, Path, Store, WriteOptions};
 use crate::response::{ApiError, ApiResult, Json, NoContent};
@@ -77,7 +78,10 @@ async fn list(
             None => break None,
         }
     };
-    check_listing(&kvs, names.is_empty()).await?;
+    // Files don't move.
+    if kind.as_deref() != Some(Files::TYPE) {
+        check_listing(kvs.entities(), prefix.as_bytes(), names.is_empty()).await?;
+    }
     Ok(Json(EntityPage { more: next.is_some(), names, next: next.map(cursor) }))
 }
 

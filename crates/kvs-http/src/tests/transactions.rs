@@ -318,12 +318,17 @@ async fn a_moved_database_calls_no_key_missing() {
         ("post", PATH, body(r#"{"delete":{"key":"coins"}}"#)),
         ("get", "/v1/names/coins", String::new()),
         ("get", "/v1/names?prefix=coins", String::new()),
+        ("get", "/v1/keys?prefix=coins", String::new()),
         ("delete", "/v1/names/coins", String::new()),
     ] {
         let (status, error) = ask_json(&at, method, url, &request).await;
         assert!(error.to_string().contains("has moved to database 1"), "{request}: {error}");
         // With a step, clients would conclude that no earlier attempt was applied either.
         assert_eq!((status, error.get("step")), (400, None), "{error}");
+    }
+
+    for url in ["/v1/names?type=directory", "/v1/keys?type=record"] {
+        assert_eq!(ask_json(&at, "get", url, "").await.0, 200, "{url}");
     }
 
     let (seen, moving) = (node.layout().unwrap(), kvs::cluster::DatabaseState::Moving { to });

@@ -7,7 +7,7 @@ use futures_util::TryStreamExt;
 use futures_util::future::join_all;
 use kvs::Database;
 use kvs::internal::states::{self, Access, StoredSettings};
-use kvs::internal::{MovePhase, REDIS_SETTINGS, RedisSettings};
+use kvs::internal::{MovePhase, REDIS_SETTINGS, RedisSettings, remaining_names};
 
 use super::backpressure::{assert_reply, connect};
 use super::nodes::{GROUPS, Ring};
@@ -33,7 +33,7 @@ async fn move_keys(listening: &Listening) {
 
 /// Returns the names in the real database 0.
 async fn left_behind(ring: &Ring) -> Vec<String> {
-    let names = ring.nodes[0].database(Database::ZERO).entities().names("");
+    let names = remaining_names(ring.nodes[0].database(Database::ZERO).entities(), b"");
     names.map_ok(|it| it.name.escape_ascii().to_string()).try_collect().await.unwrap()
 }
 
@@ -233,6 +233,30 @@ async fn a_moved_database_refuses_other_clients_until_it_is_reopened() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_moved_database_lists_its_files_but_refuses_an_empty_listing() {
+    let ring = Ring::start::<1>().await;
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    raw.prepare("SET wallet 100").await;
+    move_keys(&ring.ports[0]).await;
+    let remote = typed_client(&ring.ports[0]).await;
+    for kvs in [&ring.nodes[0], &remote] {
+        for error in [
+            kvs.names("").try_next().await.unwrap_err().to_string(),
+            kvs.names("wal").try_next().await.unwrap_err().to_string(),
+            kvs.entities().count().await.unwrap_err().to_string(),
+        ] {
+            assert!(error.contains("has moved to database 1"), "{error}");
+        }
+    }
+    raw.prepare("FILE.PUT photos cat v").await;
+    for kvs in [&ring.nodes[0], &remote] {
+        let names: Vec<_> = kvs.names("pho").map_ok(|it| it.name).try_collect().await.unwrap();
+        assert_eq!(names, [b"photos"]);
+    }
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_target_serves_only_redis_clients_until_all_keys_have_arrived() {
     let mut ring = Ring::start::<1>().await;
     ring.nodes[0].increment("wallet", 100).await.unwrap();
@@ -257,6 +281,7 @@ async fn the_target_serves_only_redis_clients_until_all_keys_have_arrived() {
             .unwrap_err()
             .to_string(),
         target.entities().names("").try_next().await.unwrap_err().to_string(),
+        kvs.names("").try_collect::<Vec<_>>().await.unwrap_err().to_string(),
     ] {
         assert!(error.contains("are moving to database 1"), "{error}");
     }

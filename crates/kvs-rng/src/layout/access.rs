@@ -184,7 +184,14 @@ impl Layout {
         if needs_key && !is_move && self.states.move_target() == Some(database) {
             return Err(still_moving(database));
         }
-        let Usage::Command { uses_value, changes_redis_key, .. } = usage else { return Ok(()) };
+        let (uses_value, changes_redis_key) = match usage {
+            Usage::Command { uses_value, changes_redis_key, .. } => (uses_value, changes_redis_key),
+            // After a move, a listing may show what has stayed, such as files.
+            Usage::Listed { is_empty } if key != INDEXES_PREFIX => {
+                (is_empty || self.states.move_target().is_some(), false)
+            }
+            _ => return Ok(()),
+        };
         // A key that is too long for the other database stays.
         let uses_moved_key = |to: Database| uses_value && check_partition(&to.qualify(key)).is_ok();
         let reason = match self.states.of(database) {
@@ -252,6 +259,6 @@ fn refusal(reason: String) -> DbaError {
 
 /// Returns whether `name` belongs to the servers, which need it in every state. The empty keys hold the users and the settings.
 fn is_internal(name: &[u8], usage: Usage) -> bool {
-    usage != Usage::List && Database::split(name).1.is_empty()
+    !matches!(usage, Usage::List | Usage::Listed { .. }) && Database::split(name).1.is_empty()
         || INTERNAL_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }

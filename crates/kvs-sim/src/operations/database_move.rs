@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use futures_util::TryStreamExt;
 use kvs::Kvs;
+use kvs::internal::remaining_names;
 use kvs_core::Database;
 
 use super::{POLL_MS_MAX, Steps, expect};
@@ -67,7 +68,7 @@ impl Steps for Move {
     async fn check(&self, context: &Context) -> Probed {
         let exists = format!("EXISTS {}", Vec::from_iter(keys()).join(" "));
         expect("moved keys", ask(context, 0, [exists]).await?, vec![Reply::Integer(KEYS as i64)])?;
-        let names = context.entities.database(Database::ZERO).names("");
+        let names = remaining_names(&context.entities.database(Database::ZERO), b"");
         let left = names.map_ok(|it| it.name.escape_ascii().to_string()).try_collect().await?;
         expect("keys in database 0", left, Vec::<String>::new())
     }

@@ -12,7 +12,7 @@
 
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt};
-use kvs_consistency::internal::{StoredReplies, for_job};
+use kvs_consistency::internal::{StoredReplies, for_job, remaining_names};
 use kvs_consistency::{Executor, MovePhase, RedisSettings};
 use kvs_core::codec::Raw;
 use kvs_core::internal::MOVE_JOB;
@@ -149,7 +149,7 @@ impl Mover {
         let source = self.task.kvs.entities();
         // The second pass finds the keys that a restore has brought back during the first.
         for _ in 0..2 {
-            let keys = source.names(b"").map_ok(|it| it.name).boxed();
+            let keys = remaining_names(source, b"").map_ok(|it| it.name).boxed();
             self.port.pull(target, keys).await?;
         }
         if let Some(replies) = StoredReplies::of(source).await? {

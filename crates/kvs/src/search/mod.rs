@@ -55,6 +55,7 @@ mod hashes;
 pub(crate) mod servers;
 mod tables;
 
+use kvs_consistency::internal::remaining_names;
 use kvs_consistency::{Command, Entities, Executor};
 use kvs_core::file::Files;
 use kvs_core::{CallOptions, stream};
@@ -95,7 +96,7 @@ pub fn directory_of(name: &str) -> Vec<u8> {
 
 /// Lists the names of all full-text indexes, in order.
 async fn names(entities: &Executor, files: impl Fn(&str) -> Files) -> Result<Vec<String>> {
-    let (mut keys, mut found) = (entities.names(Indexes::directory("")), Vec::new());
+    let (mut keys, mut found) = (remaining_names(entities, &directory_of("")), Vec::new());
     while let Some(key) = stream::next(&mut keys).await.transpose()? {
         // Applications may have keys of any type under the same prefix.
         if key.kind == Files::TYPE

@@ -28,6 +28,11 @@ pub enum Usage {
     Read,
     /// Lists the names that start with this one.
     List,
+    /// Reports a finished listing of those names to a client, as complete.
+    Listed {
+        /// Whether the listing has found nothing.
+        is_empty: bool,
+    },
     /// Stores rows.
     Write,
     /// Runs a command on an entity.

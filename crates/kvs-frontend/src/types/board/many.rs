@@ -172,7 +172,8 @@ impl<'a> Walk<'a> {
     fn names(&self) -> BoxStream<'static, EntityName> {
         #[cfg(feature = "server")]
         if let Some(user) = self.user {
-            return access::names(self.entities, user, self.prefix);
+            let names = access::names(self.entities, user, self.prefix);
+            return kvs::internal::checked_listing(self.entities, self.prefix, names);
         }
         self.entities.names(self.prefix)
     }

@@ -10,6 +10,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use kvs::internal::check_listing;
 use kvs::limits::PARTITION_BYTES_MAX;
 use kvs::{CallOptions, Database, Expiry, Files, Key, Kvs, Scan};
 use kvs_frontend::access::check_key;
@@ -189,7 +190,13 @@ pub(crate) async fn list(
         // An escaped backslash stays escaped for the glob.
         listing.search(check_length("pattern", unescape(&pattern.replace(r"\\", r"\\\\")))?);
     }
+    let is_first = after.is_empty();
     let page = listing.page(check_length("after", after)?, limit).await?;
+    // Records and files don't move.
+    if !listing.kind.as_deref().is_some_and(|kind| [RECORD, ROWS, Files::TYPE].contains(&kind)) {
+        let is_empty = page.groups.is_empty() && page.keys.is_empty() && page.next.is_none();
+        check_listing(kvs.entities(), &listing.prefix, is_first && is_empty).await?;
+    }
 
     let (kvs, deadline) = (&kvs, Instant::now() + DETAILS_TIME);
     let keys = stream::iter(page.keys).map(|found| async move {

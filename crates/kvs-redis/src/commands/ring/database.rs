@@ -19,7 +19,7 @@ use kvs::entities::Executor;
 use kvs::env::{Background, Backoff};
 use kvs::internal::jobs::{MovePort, Mover};
 use kvs::internal::states::{self, Access, StoredSettings};
-use kvs::internal::{MovePhase, RedisSettings, StoredReplies};
+use kvs::internal::{MovePhase, RedisSettings, StoredReplies, remaining_names};
 use kvs::limits::{PARTITION_BYTES_MAX, check_partition};
 use kvs::{Database, DbaError, Files, Outcome};
 use kvs_frontend::access::is_internal;
@@ -77,7 +77,8 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
     if database != server.database_0() && uses_database_0_or(&server.kvs, database).await? {
         return refuse("an import is unfinished", "Let it finish, or run `kvs import --finish`");
     }
-    let has_keys = moves && server.database(database).names(b"").try_next().await?.is_some();
+    let has_keys =
+        moves && remaining_names(server.database(database), b"").try_next().await?.is_some();
     let edit = |stored: &mut StoredSettings| {
         let settings = &mut stored.ports;
         if settings.phase != MovePhase::Idle {

@@ -4,6 +4,7 @@ use std::future::ready;
 use std::pin::pin;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use kvs::internal::remaining_names;
 use kvs::{CallOptions, Consistency, Database, EntityName, Kvs};
 use kvs_frontend::access;
 use kvs_frontend::access::users::{Categories, Right};
@@ -71,7 +72,7 @@ fn flush_options(call: &Call, request: &Request) -> Result<CallOptions, ErrorRep
 
 /// Deletes the keys of one database, one by one.
 async fn flush_keys(kvs: Kvs, options: CallOptions) -> Result<(), ErrorReply> {
-    let mut names = kvs.names("");
+    let mut names = remaining_names(kvs.entities(), b"");
     // If the listing fails before the first key, nothing has been deleted, so the error is definite.
     let first = names.try_next().await?;
     let names = stream::iter(first.map(Ok)).chain(names).map_err(ErrorReply::from);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use kvs::client::{Address, ClientError, Connection};
 use kvs::env::Backoff;
+use kvs::internal::remaining_names;
 use kvs::{BoxStream, Database, Kvs, Value};
 use kvs_frontend::error::Result;
 use kvs_frontend::message::one_line;
@@ -106,7 +107,7 @@ impl Target {
 
     /// Streams the keys of `database` that have one of Redis' types.
     pub(super) fn keys(&self, database: Database) -> BoxStream<'static, Vec<u8>> {
-        let names = self.kvs.entities().database(database).names("");
+        let names = remaining_names(&self.kvs.entities().database(database), b"");
         Box::pin(names.try_filter_map(|it| ready(Ok(RedisType::of(&it.kind).map(|_| it.name)))))
     }
 
