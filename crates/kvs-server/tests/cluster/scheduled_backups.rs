@@ -114,7 +114,7 @@ fn a_node_whose_backup_succeeds_hands_a_slow_schedule_over() {
     let flags = ["--buckets", "8", "--backup-every", "5s", "--backup-to", &to];
     let cluster = Cluster::start(3, &flags);
     next_backup(&cluster[0]);
-    until_true("one node runs all backups", || fs::read_dir(&output).unwrap().count() > 1);
+    until_true("a node never runs a backup", || fs::read_dir(&output).unwrap().count() == 3);
 }
 
 #[test]

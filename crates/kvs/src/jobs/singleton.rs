@@ -21,7 +21,7 @@ use crate::kvs::Kvs;
 
 /// The interval between heartbeats, and between attempts.
 const PERIOD: Duration = Duration::from_millis(500);
-/// The first member takes over after this long without a heartbeat. Each of the next few waits one period longer.
+/// The member after the last active one takes over after this long without a heartbeat. Each of the next few waits one period longer.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 const RANK_MAX: usize = 4;
 /// A node whose attempts have failed for this long lets the others try, in case the cause is local to it.
@@ -65,6 +65,7 @@ struct State<S> {
     is_active: bool,
     /// When a node was last known to be active.
     heard: Instant,
+    last_active: Option<NodeId>,
 }
 
 impl<S: Status> Singleton<S> {
@@ -76,6 +77,7 @@ impl<S: Status> Singleton<S> {
             status: S::default(),
             is_active: false,
             heard: Instant::now(),
+            last_active: None,
         }));
         if let Some(node) = kvs.node() {
             let (me, state) = (node.id(), state.clone());
@@ -85,7 +87,8 @@ impl<S: Status> Singleton<S> {
                 if (!state.is_active || from < me)
                     && let Ok(status) = serde_json::from_slice(&status)
                 {
-                    *state = State { status, is_active: false, heard: Instant::now() };
+                    let (heard, last_active) = (Instant::now(), Some(from));
+                    *state = State { status, is_active: false, heard, last_active };
                 }
                 async { None }
             });
@@ -130,7 +133,7 @@ impl<S: Status> Singleton<S> {
                 continue;
             };
             let peers = peers(node);
-            let rank = peers.iter().filter(|peer| **peer < node.id()).count().min(RANK_MAX);
+            let rank = self.rank(node.id(), &peers);
             let rank = if has_failed { RANK_MAX + 1 + rank } else { rank };
             let is_early = !peers.is_empty()
                 && self.silence() < node.owners().stretch(SILENCE_MAX + PERIOD * rank as u32);
@@ -152,6 +155,13 @@ impl<S: Status> Singleton<S> {
             let mut state = self.state.lock();
             (state.is_active, state.heard) = (false, Instant::now());
         }
+    }
+
+    /// Returns how many peers take over before this node. The members take turns, so two that keep failing can't shut out a third.
+    fn rank(&self, me: NodeId, peers: &[NodeId]) -> usize {
+        let last_active = self.state.lock().last_active;
+        let order = |id: NodeId| (Some(id) <= last_active, id);
+        peers.iter().filter(|peer| order(**peer) < order(me)).count().min(RANK_MAX)
     }
 
     /// Returns once another node has taken over, or this one has stepped down because of its disk.
