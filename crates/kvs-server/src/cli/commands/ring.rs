@@ -6,6 +6,7 @@ use kvs::Database;
 use kvs::client::Connection;
 use kvs::cluster::{self, Quorum};
 use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message::note;
 use kvs_frontend::status::disk::MemberDisk;
 use kvs_frontend::status::ring_plan::{MemberPlan, RingPlan};
 use kvs_frontend::status::ring_status::{
@@ -211,7 +212,17 @@ async fn cancel(connect: &ConnectArgs, out: &mut Output) -> Result {
 async fn upgrade(connect: &ConnectArgs, out: &mut Output) -> Result {
     let server = connect.open_one().await?;
     server.upgrade_ring().await?;
-    let level = ask_status(&server).await?.get("level").cloned().unwrap_or_default();
+    let status = ask_status(&server).await?;
+    let level = status.get("level").cloned().unwrap_or_default();
+    // The primary doesn't know its standbys, and a standby doesn't know the primary's level.
+    let mut jobs = status.get("jobs").and_then(Value::as_array).into_iter().flatten();
+    if jobs.any(|job| job.get("kind").and_then(Value::as_str) == Some("shipping")) {
+        let warning = format!(
+            "warning: if a standby follows this ring's backup, raise it to feature level {level} too. An older release \
+             misreads the newer data, and can corrupt it after a promotion"
+        );
+        note(&warning, out.is_json());
+    }
     out.line(format!("the ring is at feature level {level}"), &json!({ "level": level }))
 }
 
