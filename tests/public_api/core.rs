@@ -178,7 +178,7 @@ mod entity_capability {
         Catalog, ChangeLogs, Cluster, Snapshots, Transactions, Usage,
     };
 
-    variants! { Usage { Read, List, Write, Command, .. } }
+    variants! { Usage { Read, List, Listed, Write, Command, .. } }
     trait_items! { Catalog { names, partitions, count, survey, block_restores } }
     trait_items! { ChangeLogs {
         log_of, logs, wait_for_locks, subscriber_cache, local_logs, open_timers,
@@ -528,7 +528,7 @@ mod entity_operation {
 mod entity_idempotency {
     use kvs_core::entity::idempotency::{
         IdempotencyKey, IdempotentRequest, REPLY_BYTES_MAX, find, has_expired, reclaim, store,
-        writes,
+        store_new, writes,
     };
 
     methods! { IdempotentRequest { alias } }
