@@ -55,6 +55,15 @@ impl Executor {
         checked_listing(self, prefix, remaining_names(self, prefix))
     }
 
+    /// Like [`names`](Self::names), but fails in a database that has moved even if some files have stayed there.
+    pub(crate) async fn names_unless_moved(
+        &self,
+        prefix: Vec<u8>,
+    ) -> Result<BoxStream<'static, EntityName>> {
+        check_listing(self, &prefix, true).await?;
+        Ok(self.names(prefix))
+    }
+
     /// Counts the entities of the executor's database, and those with a TTL. Reads every entity's header, but transfers no names.
     /// Like [`names`](Self::names), it fails if a move of database 0 makes the result misleading.
     ///

@@ -11,7 +11,7 @@ use super::list::{ANY, walk};
 use super::reply_loader::{self, ReplyLoader};
 use crate::executor::Executor;
 use crate::protocol::{EntityRows, ReplyCommand};
-use crate::registry::{Command, Row};
+use crate::registry::{Command, NO_PART, Row};
 
 /// The stored replies of all databases, by stored names.
 #[derive(Clone)]
@@ -22,8 +22,7 @@ impl StoredReplies {
     /// administrator. On a node, this sends no message.
     pub async fn of(entities: &Executor) -> Result<Option<Self>> {
         let this = Self(entities.all_databases());
-        // No store has this part, so no owner is asked.
-        match this.names_from(Vec::new(), Place::part(u32::MAX)).await {
+        match this.names_from(Vec::new(), Place::part(NO_PART)).await {
             Ok(_) => Ok(Some(this)),
             Err(error) if error.is_retryable() => Err(error),
             Err(_) => Ok(None),

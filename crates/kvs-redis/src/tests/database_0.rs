@@ -252,6 +252,8 @@ async fn a_moved_database_lists_its_files_but_refuses_an_empty_listing() {
     for kvs in [&ring.nodes[0], &remote] {
         let names: Vec<_> = kvs.names("pho").map_ok(|it| it.name).try_collect().await.unwrap();
         assert_eq!(names, [b"photos"]);
+        let error = kvs.boards::<String, i64>().erase_all("", "saka").await.unwrap_err();
+        assert!(error.to_string().contains("has moved to database 1"), "{error}");
     }
     ring.stop().await;
 }

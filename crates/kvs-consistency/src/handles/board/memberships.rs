@@ -61,8 +61,8 @@ where
         prefix: impl AsRef<[u8]>,
         member: &Q,
     ) -> Result<Memberships> {
-        let (report, result) =
-            self.walk(self.executor.names(prefix), OrderedBytes::new(member)?, false).await;
+        let names = self.executor.names_unless_moved(prefix.as_ref().to_vec()).await?;
+        let (report, result) = self.walk(names, OrderedBytes::new(member)?, false).await;
         result.map(|()| report)
     }
 
@@ -75,8 +75,8 @@ where
         prefix: impl AsRef<[u8]>,
         member: &Q,
     ) -> Result<Memberships> {
-        let (report, result) =
-            self.walk(self.executor.names(prefix), OrderedBytes::new(member)?, true).await;
+        let names = self.executor.names_unless_moved(prefix.as_ref().to_vec()).await?;
+        let (report, result) = self.walk(names, OrderedBytes::new(member)?, true).await;
         result.map_err(|error| report.interrupted_by(error)).map(|()| report)
     }
 

@@ -183,7 +183,9 @@ impl<'a> Walk<'a> {
         erases: bool,
         selects: impl Fn(&[u8]) -> bool + Sync,
     ) -> Result<Vec<Membership>, BoardError> {
-        let Self { entities, member, .. } = *self;
+        let Self { entities, prefix, member, .. } = *self;
+        // The listing of a database that has moved may still have files, but no board.
+        kvs::internal::check_listing(entities, prefix, true).await?;
         let names = self.names().try_filter(|it| std::future::ready(selects(&it.name))).boxed();
         let (mut report, mut result) =
             handle(&entities.as_text()).walk(names, OrderedBytes::new(member)?, erases).await;
