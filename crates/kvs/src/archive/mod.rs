@@ -250,8 +250,7 @@ impl Kvs {
         progress: impl FnMut(Progress),
         mut stop: Pin<&mut impl Future<Output = ()>>,
     ) -> Result<Box<ArchiveWriter>> {
-        // A backup without the id is better than none.
-        let id = async { Ok(self.cluster_id().await.unwrap_or_default()) };
+        let id = async { Ok(self.cluster_id().await?) };
         writer.cluster_id = until_stopped(stop.as_mut(), path, id).await?;
         let write = |writer, pages| Box::pin(write_all(writer, pages, cluster::to_save, progress));
         let taken = async { Ok(snapshot::ClusterSnapshot::take(self).await?) };

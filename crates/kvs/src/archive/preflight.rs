@@ -27,9 +27,15 @@ struct ClosedDatabase {
 }
 
 impl Kvs {
-    /// Fails if the selected keys need a higher feature level, or would arrive in a database that has moved.
+    /// Fails if the selected keys need a higher feature level, or would arrive in a database that has moved. Returns the id of the
+    /// cluster, if there is one and the user may read it.
     #[boxed]
-    pub(super) async fn preflight(&self, path: &Path, plan: &Plan, replaces: bool) -> Result<()> {
+    pub(super) async fn preflight(
+        &self,
+        path: &Path,
+        plan: &Plan,
+        replaces: bool,
+    ) -> Result<Option<String>> {
         let ring = self.destination().await?;
         // These restores also take the move back.
         let resets_settings = plan.has_redis_settings || replaces && !plan.selection.is_partial();
@@ -42,11 +48,12 @@ impl Kvs {
         });
         match ring.level.and_then(|level| plan.level.refusal(level)).or(moved) {
             Some(problem) => Err(ArchiveError::Refused { path: path.to_owned(), problem }.into()),
-            None => Ok(()),
+            None => Ok(ring.cluster_id),
         }
     }
 
-    /// Returns the id of the cluster, or `None` for an embedded store.
+    /// Returns the id of the cluster, if the user may read it.
+    #[cfg(any(feature = "cluster", feature = "client"))]
     #[boxed]
     pub(super) async fn cluster_id(&self) -> Result<Option<String>, DbaError> {
         Ok(self.destination().await?.cluster_id)

@@ -20,7 +20,7 @@ use super::plan::Plan;
 use super::read::ArchiveReader;
 use super::replies::load_embedded;
 use super::selection::{RestoreOptions, Selection};
-use super::users::RestoredUsers;
+use super::users::{LoadUsers, RestoredUsers};
 use super::{ArchiveError, Progress, orphans};
 use crate::error::{Error, Result};
 use crate::kvs::{Kvs, Mode};
@@ -161,7 +161,8 @@ impl Kvs {
             let (path, what) = (path.to_owned(), plan.selection.to_string());
             return Err(ArchiveError::NotFound { path, what }.into());
         }
-        store.preflight(path, &plan, options.replace).await?;
+        let cluster_id = store.preflight(path, &plan, options.replace).await?;
+        let load_users = LoadUsers::of(options, archive.cluster_id == cluster_id);
         #[cfg(feature = "search")]
         if !options.replace {
             store.drop_displaced_indexes(path, &plan).await?;
@@ -171,7 +172,7 @@ impl Kvs {
             None => Some(REPLIES_REFUSED),
             Some(_) => (!archive.has_replies).then_some(REPLIES_MISSING),
         };
-        let (records_ms, origin) = (archive.records_ms, archive.cluster_id.clone());
+        let records_ms = archive.records_ms;
         let pages = plan.select(archive.pages(progress));
         let loaded = match options.replace {
             true => store.replace_with(path, &plan, pages).await?,
@@ -190,7 +191,7 @@ impl Kvs {
             retry_warning,
         };
         if let Some(list) = plan.users {
-            let users = store.load_users(list, origin, options).await.map_err(halfway)?;
+            let users = store.load_users(list, load_users).await.map_err(halfway)?;
             report.rows += u64::from(users != RestoredUsers::Kept);
             report.users = Some(users);
         }

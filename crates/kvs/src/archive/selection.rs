@@ -36,7 +36,7 @@ impl RestoreOptions {
     ///
     /// Without this option, a partial restore never loads them. A full restore of the store's own archive loads them only if the
     /// store has never had users. A full restore of another cluster's archive, or of one that release 0.1.2 has saved, loads them with
-    /// [`replace`](Self::replace), or if the cluster has no users.
+    /// [`replace`](Self::replace), or if the cluster has no users. An embedded store treats every archive without a cluster id as its own.
     /// [`Kvs::restore_with_report`](crate::Kvs::restore_with_report) has an example.
     #[must_use]
     pub fn replace_users(self, replace_users: bool) -> Self {

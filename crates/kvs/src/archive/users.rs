@@ -47,7 +47,7 @@ impl RestoredUsers {
 
 /// When a restore loads the archive's users.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum LoadUsers {
+pub(super) enum LoadUsers {
     Never,
     /// Only if the store has never had users.
     IfNew,
@@ -58,7 +58,7 @@ enum LoadUsers {
 
 impl LoadUsers {
     /// `is_own` says whether the archive was saved from the store that is being restored.
-    fn of(options: &RestoreOptions, is_own: bool) -> Self {
+    pub(super) fn of(options: &RestoreOptions, is_own: bool) -> Self {
         match (options.replace_users, &options.keys) {
             (Some(true), _) => Self::Always,
             (None, Keys::All) if is_own => Self::IfNew,
@@ -84,15 +84,9 @@ fn has_users(list: &[u8]) -> bool {
 }
 
 impl Kvs {
-    /// Stores the encoded users `list` from an archive of the cluster `origin`, if `options` allow it.
+    /// Stores the encoded users `list`, if `when` allows it.
     #[boxed]
-    pub(super) async fn load_users(
-        &self,
-        list: Vec<u8>,
-        origin: Option<String>,
-        options: &RestoreOptions,
-    ) -> Result<RestoredUsers> {
-        let when = LoadUsers::of(options, origin == self.cluster_id().await?);
+    pub(super) async fn load_users(&self, list: Vec<u8>, when: LoadUsers) -> Result<RestoredUsers> {
         if when == LoadUsers::Never {
             return Ok(RestoredUsers::Kept);
         }

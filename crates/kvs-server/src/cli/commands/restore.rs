@@ -176,7 +176,11 @@ pub(super) fn needs_confirmation(
     let users = match (args.replace_users, has_users) {
         (true, Some(true)) => " The backup's users and passwords replace the current ones.",
         (true, None) => " If the backup has users, they replace the current ones.",
-        (false, Some(true) | None) if !args.keep_users && !args.is_partial() => {
+        _ if args.replace_users || args.keep_users || args.is_partial() => "",
+        (_, Some(true) | None) if target.connect.is_empty() => {
+            " If the backup has a cluster's id, its users replace the current ones, unless you use --keep-users."
+        }
+        (_, Some(true) | None) => {
             " If the backup has this cluster's id, the current users and passwords stay, unless you use --replace-users. Otherwise \
              the backup's users replace them, unless you use --keep-users."
         }
