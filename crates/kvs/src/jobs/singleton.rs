@@ -153,6 +153,9 @@ impl<S: Status> Singleton<S> {
                 () = self.repeat(&is_wanted, &attempt) => true,
             };
             let mut state = self.state.lock();
+            if state.is_active {
+                state.last_active = Some(node.id());
+            }
             (state.is_active, state.heard) = (false, Instant::now());
         }
     }
