@@ -218,8 +218,8 @@ async fn upgrade(connect: &ConnectArgs, out: &mut Output) -> Result {
     let mut jobs = status.get("jobs").and_then(Value::as_array).into_iter().flatten();
     if jobs.any(|job| job.get("kind").and_then(Value::as_str) == Some("shipping")) {
         let warning = format!(
-            "warning: if a standby follows this ring's backup, raise it to feature level {level} too. An older release \
-             misreads the newer data, and can corrupt it after a promotion"
+            "warning: if a standby follows this ring's backup, raise it to feature level {level} too, before you add an \
+             index or promote it. An older release misreads the newer data, and can corrupt it after a promotion"
         );
         note(&warning, out.is_json());
     }
