@@ -10,12 +10,14 @@ use futures_util::future::try_join_all;
 use kvs::archive::RestoreOptions;
 
 use super::{Steps, expect};
-use crate::backup::{Archive, wallet};
+use crate::backup::Archive;
+use crate::backup::wallet::{self, Wallet};
 use crate::http::WalletCall;
 use crate::probes::{Probed, with_retries};
 use crate::workloads::Context;
 
 const PREFIX: &str = "restored/";
+const WALLET: Wallet = Wallet("restored/wallet");
 /// The number of keys in the archive. As many are added afterwards.
 const KEYS: u64 = 20;
 
@@ -40,13 +42,13 @@ impl Steps for Restore {
     async fn prepare(&self, context: &Context) -> Probed {
         if self.archive.get().is_none() {
             set(context, KEYS, 1).await?;
-            wallet::credit(&context.kvs, wallet::SAVED).await?;
+            WALLET.credit(&context.kvs, wallet::SAVED).await?;
             WalletCall::SavedCredit.send(context).await?;
             let archive = Archive::new()?;
             context.kvs.save(archive.path(), |_| {}).await?;
             self.archive.get_or_init(|| archive);
         }
-        wallet::credit(&context.kvs, wallet::UNDONE).await?;
+        WALLET.credit(&context.kvs, wallet::UNDONE).await?;
         WalletCall::UndoneCredit.send(context).await?;
         set(context, 2 * KEYS, 2).await
     }
@@ -56,7 +58,7 @@ impl Steps for Restore {
         let options = RestoreOptions::default().prefix(PREFIX).replace(true);
         let report = context.kvs.restore_with_report(archive.path(), &options, |_| {}).await?;
         self.has_warned.store(report.retry_warning.is_some(), Ordering::Relaxed);
-        with_retries(|| wallet::retry(&context.kvs)).await
+        with_retries(|| WALLET.retry(&context.kvs)).await
     }
 
     async fn missing_key(&self, context: &Context) -> Option<String> {
@@ -66,7 +68,7 @@ impl Steps for Restore {
 
     async fn check(&self, context: &Context) -> Probed {
         if !self.has_warned.load(Ordering::Relaxed) {
-            wallet::check(&context.kvs).await?;
+            WALLET.check(&context.kvs).await?;
         }
         for call in [WalletCall::SavedCredit, WalletCall::UndoneCredit, WalletCall::FinalRead] {
             call.send(context).await?;

@@ -13,7 +13,8 @@ use kvs::archive::RestoreOptions;
 use kvs_core::{CallOptions, Database, Key};
 use tokio::time::sleep;
 
-use crate::backup::{Archive, Contents, wallet};
+use crate::backup::wallet::{self, Wallet};
+use crate::backup::{Archive, Contents};
 use crate::check::Violation;
 use crate::probes::{Probe, Probed, with_retries};
 use crate::run::Driver;
@@ -33,6 +34,7 @@ const READ_PAUSE: Duration = Duration::from_millis(20);
 
 /// A key that exists before and after the restore.
 const KEPT: &str = "kept by the restore";
+const WALLET: Wallet = Wallet("replaced/wallet");
 
 /// The archive, and the cluster's contents when it was saved.
 type Saved = Arc<(OnceLock<Archive>, OnceLock<Contents>)>;
@@ -105,7 +107,7 @@ fn with<F: Future<Output = Probed> + 'static>(saved: &Saved, task: fn(Saved, Kvs
 }
 
 async fn save(saved: Saved, kvs: Kvs) -> Probed {
-    with_retries(|| wallet::credit(&kvs, wallet::SAVED)).await?;
+    with_retries(|| WALLET.credit(&kvs, wallet::SAVED)).await?;
     let kept = kvs.register::<u64>(KEPT);
     with_retries(|| kept.set(&1)).await?;
     let archive = Archive::new()?;
@@ -124,7 +126,7 @@ async fn change(kvs: &Kvs) -> Probed {
     for database in Database::all().take(2) {
         kvs.database(database).register::<u64>("unsaved").set(&1).await?;
     }
-    wallet::credit(kvs, wallet::UNDONE).await?;
+    WALLET.credit(kvs, wallet::UNDONE).await?;
     kvs.feed::<String>("feed/goals").add(&"unsaved".to_owned()).await?;
     kvs.entities().remove("feed/cards", &CallOptions::default()).await?;
     kvs.records().put(&Key::from("unsaved"), vec![1]).await?;
@@ -155,8 +157,8 @@ async fn is_missing(kvs: &Kvs) -> bool {
 }
 
 async fn retry_orders(_: usize, kvs: Kvs) -> Probed {
-    with_retries(|| wallet::retry(&kvs)).await?;
-    with_retries(|| wallet::check(&kvs)).await
+    with_retries(|| WALLET.retry(&kvs)).await?;
+    with_retries(|| WALLET.check(&kvs)).await
 }
 
 async fn expect_refusal(_: usize, kvs: Kvs) -> Probed {
