@@ -8,7 +8,7 @@ use kvs_core::Database;
 
 use super::{POLL_MS_MAX, Steps, expect};
 use crate::probes::Probed;
-use crate::redis::{Reply, ask};
+use crate::redis::{Port, Reply, ask};
 use crate::retry::eventually;
 use crate::workloads::Context;
 
@@ -34,6 +34,13 @@ pub(crate) async fn reopen_database_0(context: Context) -> Probed {
         expect("errors", replies.iter().find(|it| matches!(it, Reply::Error(_))), None)
     })
     .await
+}
+
+/// Opens the Redis port of a promoted standby, finishes the move there, and reopens database 0.
+pub(crate) async fn finish_on_standby(mut context: Context) -> Probed {
+    context.redis = Some(Port::new(&context.kvs, &context.env));
+    eventually(|| Move.run(&context)).await?;
+    reopen_database_0(context).await
 }
 
 #[async_trait(?Send)]

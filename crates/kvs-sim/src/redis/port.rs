@@ -37,7 +37,8 @@ impl Port {
         (is_used && !scenario.is_embedded(node)).then(|| Self::new(kvs, env))
     }
 
-    fn new(kvs: &Kvs, env: &Env) -> Arc<Self> {
+    /// Starts a server whatever the scenario.
+    pub(crate) fn new(kvs: &Kvs, env: &Env) -> Arc<Self> {
         let server = InMemoryPort::start(kvs.clone(), env.clone());
         Arc::new(Self { server, open_connections: AtomicUsize::new(0) })
     }

@@ -6,6 +6,7 @@ use kvs::archive::shipping::{Promotion, Until};
 
 use super::Driver;
 use crate::check::Violation;
+use crate::operations::finish_on_standby;
 use crate::probes::Probe;
 use crate::scenario::Fault;
 use crate::shipping::{REFUSED_KEY, View};
@@ -94,6 +95,10 @@ impl Driver<'_> {
             let is_record = name.starts_with("record ");
             !(name.contains(REFUSED_KEY) || is_early && has_timers || is_record && !has_same_base)
         });
+        if !self.world.scenario.home().is_zero() {
+            let finish = Probe::in_context(finish_on_standby);
+            standby.probe(finish, "a promoted standby finishes the move")?;
+        }
         let write = Probe::on_keys(|_, key, kvs| async move {
             Ok(kvs.increment(format!("promoted/{key}"), 1).await? > 0)
         });
