@@ -2,7 +2,7 @@
 //!
 //! Requests are rewritten before they reach a node, and responses before they leave it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kvs_rng::coordinator::message::{DIGESTS, READ, STORE};
 use kvs_rng::hash::Bucket;
@@ -34,11 +34,13 @@ pub(crate) struct Requests {
     open: BTreeMap<u64, Frame>,
     /// The node's saved response to an early anti-entropy request.
     compared: Option<Vec<u8>>,
+    /// The buckets whose read of this outgoing replica was skipped.
+    skipped: BTreeSet<Bucket>,
 }
 
 impl Requests {
     pub(crate) fn new(world: World, node: usize) -> Self {
-        Self { world, node, open: BTreeMap::new(), compared: None }
+        Self { world, node, open: BTreeMap::new(), compared: None, skipped: BTreeSet::new() }
     }
 
     /// Returns whether the proxy injected this request.
@@ -48,6 +50,11 @@ impl Requests {
 
     /// Handles a frame for the node. Returns a request to forward, or a response for the sender.
     pub(crate) fn asked(&mut self, request: Frame) -> Frame {
+        if self.skips(&request)
+            && let Some(nothing) = self.nothing(&request)
+        {
+            return answer(&request, nothing);
+        }
         match (self.world.scenario.without, request.code) {
             (Some(Rule::BothLists), READ | STORE) | (Some(Rule::LastReading), DIGESTS) => {
                 if let Some(nothing) = self.nothing(&request) {
@@ -101,6 +108,22 @@ impl Requests {
         }
         answer.id = request.id;
         answer
+    }
+
+    /// Returns whether `request` is the final catch-up's extra read of an outgoing replica, and the scenario skips those. That read
+    /// precedes the one that counts towards a quorum.
+    fn skips(&mut self, request: &Frame) -> bool {
+        if !self.world.scenario.skips_outgoing || request.code != DIGESTS {
+            return false;
+        }
+        let (Some(Store { bucket, .. }), Some((node, layout))) =
+            (Store::read(request), self.world.known_by(self.node))
+        else {
+            return false;
+        };
+        layout.stage(bucket) == Stage::Joint
+            && !layout.table().replicas(bucket).contains(&node)
+            && self.skipped.insert(bucket)
     }
 
     /// Sends the node a request with `body` first, and holds `request` back.

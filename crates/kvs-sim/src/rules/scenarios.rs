@@ -128,9 +128,14 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         }
         // Clients use the leaving node, whose last writes are easily lost.
         Rule::LastReading => Scenario { clients: 32, only: Some(1), ..leaving },
-        Rule::OneCount | Rule::Fence => {
-            Scenario { clients: 96, only: Some(1), lasts_ms: 2_500, ..leaving }
-        }
+        // That node has all of its own writes, so reading it would hide the loss.
+        Rule::OneCount | Rule::Fence => Scenario {
+            clients: 96,
+            only: Some(1),
+            lasts_ms: 2_500,
+            skips_outgoing: true,
+            ..leaving
+        },
         // Another node that may share the leaving node's data is lost soon after.
         Rule::BothLists => {
             let faults = [

@@ -76,6 +76,8 @@ pub struct Scenario {
     pub only: Option<usize>,
     /// Whether many replica writes are then delayed by seconds or lost.
     pub late_stores: bool,
+    /// Whether the final catch-up of a rebalance skips the outgoing replicas, as it does if they are unreachable.
+    pub skips_outgoing: bool,
     /// Whether entity logs are so short that a briefly absent node needs a snapshot.
     pub short_logs: bool,
     /// The feature level of the ring, unless an upgrade is among the operations.
@@ -165,6 +167,7 @@ impl Scenario {
             once: false,
             only: None,
             late_stores: false,
+            skips_outgoing: false,
             short_logs,
             level: Level::LATEST,
             drill: Drill::draw(seed, zones),
@@ -194,6 +197,7 @@ impl Scenario {
             once: false,
             only: None,
             late_stores: false,
+            skips_outgoing: false,
             short_logs: false,
             level: Level::LATEST,
             drill: None,
