@@ -117,6 +117,11 @@ impl Retained {
         self.released.min(shipped.unwrap_or(u64::MAX).max(self.dropped))
     }
 
+    /// Returns whether entries that the backup needs were given up.
+    pub(crate) fn has_dropped_unshipped(&self) -> bool {
+        self.shipped.is_some_and(|shipped| shipped < self.dropped)
+    }
+
     /// Gives up the entries up to `upto`, even if the backup needs them.
     pub(crate) fn give_up(&mut self, upto: u64) {
         self.release(upto);

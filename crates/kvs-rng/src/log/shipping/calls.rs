@@ -32,6 +32,12 @@ impl Logs {
         self.driver.stamps.is_on()
     }
 
+    /// Returns the buckets of which this node has dropped entries that the backup lacks.
+    pub fn dropped_buckets(&self) -> Vec<Bucket> {
+        let logs = self.driver.buckets.all().into_iter();
+        logs.filter(|log| log.lock().retained.has_dropped_unshipped()).map(|log| log.id).collect()
+    }
+
     /// Adds a copy of `writes` to the log of the bucket of `partition`, so that the backup gets them. `restore` is the restore
     /// that they belong to.
     ///

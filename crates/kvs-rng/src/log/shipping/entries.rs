@@ -20,6 +20,13 @@ pub struct Offset {
     pub seq: u64,
 }
 
+impl Offset {
+    /// Returns whether a log that ends here can include the entry at `earlier`.
+    pub(super) fn may_follow(self, earlier: Self) -> bool {
+        self == earlier || self.epoch >= earlier.epoch && self.seq > earlier.seq
+    }
+}
+
 impl From<Position> for Offset {
     fn from(Position { epoch, seq }: Position) -> Self {
         Self { epoch: epoch.counter, seq }

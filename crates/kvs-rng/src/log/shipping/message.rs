@@ -76,6 +76,8 @@ pub(super) enum Rest {
     Uncommitted,
     /// It doesn't have them, and never will.
     Missing,
+    /// Its log has another entry than the last shipped one. Sent only at feature level 5.
+    Diverged,
 }
 
 /// Why a node didn't carry out a request to an owner.

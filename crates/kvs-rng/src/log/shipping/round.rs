@@ -42,6 +42,9 @@ pub enum RoundError {
     /// The chain can't be continued.
     #[error("{0}")]
     Gap(String),
+    /// The ring lacks an entry that was shipped, so its disks are a copy, or have gone back.
+    #[error("bucket {0} lacks writes that were shipped")]
+    Diverged(Bucket),
     /// Another round may succeed.
     #[error(transparent)]
     Unavailable(#[from] DbaError),
@@ -134,7 +137,7 @@ impl Round {
             && let Some(bucket) = self.pending.keys().next()
         {
             if let Some((node, buckets)) = self.plan.pop_first() {
-                runs = self.fetch(node, buckets).await;
+                runs = self.fetch(node, buckets).await?;
             } else if self.progressed.elapsed() < self.logs.driver.stretch(STALL_MAX) {
                 self.poll().await?;
             } else {
@@ -198,10 +201,8 @@ impl Round {
         if self.is_first {
             let commit = ends.iter().map(|(_, end)| end.commit).max();
             self.offsets.set(bucket, commit.unwrap_or_default().into());
-        } else if Offset::from(upto) < self.offsets.get(bucket) {
-            return Err(RoundError::Gap(format!(
-                "bucket {bucket} has lost entries that were shipped"
-            )));
+        } else if !Offset::from(upto).may_follow(self.offsets.get(bucket)) {
+            return Err(RoundError::Diverged(bucket));
         }
         let is_done = self.is_first || Offset::from(upto) == self.offsets.get(bucket);
         let Some(Pending { lacking, .. }) = self.pending.get(&bucket).filter(|_| !is_done) else {
@@ -233,7 +234,11 @@ impl Round {
     }
 
     /// Fetches the entries of some of `buckets`. If `node` fails, they are left to the next poll.
-    async fn fetch(&mut self, node: NodeId, mut buckets: Vec<Bucket>) -> Vec<Run> {
+    async fn fetch(
+        &mut self,
+        node: NodeId,
+        mut buckets: Vec<Bucket>,
+    ) -> Result<Vec<Run>, RoundError> {
         let wanted = buckets.iter().take(WANTED_MAX).map(|&bucket| {
             let upto = self.pending.get(&bucket).and_then(|it| it.upto).unwrap_or_default();
             Wanted { bucket, after: self.offsets.get(bucket), upto }
@@ -246,7 +251,7 @@ impl Round {
         };
         let Some(reply) = reply.ok().filter(|reply| !reply.is_empty()) else {
             self.members.retain(|member| *member != node);
-            return Vec::new();
+            return Ok(Vec::new());
         };
         let (mut unfinished, mut runs) =
             (buckets.split_off(reply.len().min(buckets.len())), Vec::new());
@@ -266,11 +271,12 @@ impl Round {
                 Rest::More => unfinished.push(bucket),
                 Rest::Uncommitted => {}
                 Rest::Missing => _ = pending.lacking.insert(node),
+                Rest::Diverged => return Err(RoundError::Diverged(bucket)),
             }
         }
         if !unfinished.is_empty() {
             self.plan.insert(node, unfinished);
         }
-        runs
+        Ok(runs)
     }
 }

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::entries::{Offset, Offsets, ShippedEntry};
 use super::message::{Fetched, LogEnd, Refusal, Request, Rest, WHAT, Wanted};
 use crate::hash::Bucket;
-use crate::layout::Layout;
+use crate::layout::{Layout, Level};
 use crate::log::bucket::Role;
 use crate::log::disk::format;
 use crate::log::disk::writes::Writes;
@@ -129,9 +129,11 @@ impl Driver {
         let (mut entries, mut last) = (Vec::with_capacity(found.len()), wanted.after);
         for Entry { position, prev, payload, .. } in found {
             let time_ms = payload.as_ref().and_then(Writes::stamp_ms).unwrap_or(0);
-            if Offset::from(prev) != last
-                || time_ms > until_ms && !self.stamps.is_plausible(time_ms)
-            {
+            let prev = Offset::from(prev);
+            if prev != last && prev.seq == last.seq && self.layouts.has_level(Level::V5) {
+                return Ok(Fetched { entries, rest: Rest::Diverged });
+            }
+            if prev != last || time_ms > until_ms && !self.stamps.is_plausible(time_ms) {
                 return Ok(Fetched { entries, rest: Rest::Missing });
             }
             if time_ms > until_ms || last >= wanted.upto.into() {
