@@ -15,7 +15,7 @@ pub struct Shipping {
     pub is_on: bool,
     /// On a standby, the id that its own writes carry, like those of a restore. All other writes are refused.
     pub standby_writer: Option<u64>,
-    /// What the ring follows or has followed as a standby, encoded by the layer above.
+    /// How the chain began, and what the ring follows or has followed as a standby, encoded by the layer above.
     pub source: Vec<u8>,
 }
 
@@ -29,6 +29,11 @@ impl Layout {
     /// Returns whether the ring is a standby.
     pub fn is_standby(&self) -> bool {
         self.shipping.standby_writer.is_some()
+    }
+
+    /// Returns whether the ring refuses writes like a standby, because another has replaced it or is about to. It still ships.
+    pub fn is_stopped_primary(&self) -> bool {
+        self.is_standby() && self.shipping.is_on
     }
 
     /// Returns the next layout version, in which `next` replaces the state `expected`.

@@ -186,14 +186,14 @@ pub(super) async fn serve(dispatcher: &Dispatcher) -> Result<Vec<u8>, Fault> {
     let (coordinator, bucket_stores) =
         (started(&dispatcher.coordinator)?, started(&dispatcher.bucket_stores)?);
     let Some(layout) = coordinator.layout() else { return methods::encode(&0_u64) };
-    if layout.saver().is_some() {
+    if layout.saver().is_some() || layout.is_stopped_primary() {
         writes_ended(bucket_stores).await;
     }
     methods::encode(&layout.version())
 }
 
 /// Waits for all writes that are in flight on this node.
-async fn writes_ended(bucket_stores: &BucketStores) {
+pub(super) async fn writes_ended(bucket_stores: &BucketStores) {
     for bucket_store in bucket_stores.iter() {
         bucket_store.writes_ended().await;
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use kvs_macros::boxed;
 use tokio::time::{Instant, timeout};
 
+use super::read_only::writes_ended;
 use super::{CHANGE_TIMEOUT, ENTER_MAX, Node, refused};
 use crate::consensus::ProposeError;
 use crate::layout::{Level, Shipping};
@@ -33,5 +34,15 @@ impl Node {
         let _ = timeout(ENTER_MAX, self.layouts.reach(layout.version())).await;
         self.await_members(Instant::now() + MEMBERS_MAX).await;
         Ok(())
+    }
+
+    /// Waits until the live members enforce this node's state, and have finished the writes that they accepted before.
+    #[boxed]
+    pub async fn await_shipping_state(&self) -> Result<(), ProposeError> {
+        let layout = self.layout().ok_or_else(|| refused("this node has not joined a ring"))?;
+        let late = |name: &str| ProposeError::NotNow(format!("{name} did not stop writes in time"));
+        self.await_owners(&layout).await.map_err(|name| late(&name))?;
+        let ended = timeout(ENTER_MAX, writes_ended(&self.bucket_stores)).await;
+        ended.map_err(|_elapsed| late("this node"))
     }
 }
