@@ -20,6 +20,10 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 
 const COMPLETED: &str = "<Result><ETag>1</ETag></Result>";
+const CHECKSUM: &str = "x-amz-checksum-sha256";
+const CHECKSUM_ALGORITHM: &str = "x-amz-checksum-algorithm";
+const CHECKSUM_REQUIRED: &str = "Content-MD5 OR x-amz-checksum- HTTP header is required for Put \
+                                 Object requests with Object Lock parameters";
 
 /// The operations of S3's API that the client uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +62,10 @@ pub(super) struct Store {
     pub(super) keys: Vec<&'static str>,
     /// Whether `If-None-Match` has no effect.
     pub(super) ignores_conditions: bool,
+    /// Whether the bucket has Object Lock, and so requires checksums. Otherwise it refuses them, as some servers do.
+    pub(super) is_locked: bool,
+    /// Whether the unfinished upload was started with a checksum algorithm.
+    upload_has_checksums: bool,
     /// The number of writes, which is also the object's ETag.
     version: u32,
     /// The parts of the unfinished upload.
@@ -85,6 +93,33 @@ impl Store {
         }
     }
 
+    /// Returns the response to a request that has a checksum but must not, or the other way round.
+    fn refuse_checksum(
+        &self,
+        operation: Operation,
+        headers: &HeaderMap,
+        body: &[u8],
+    ) -> Option<Response> {
+        let has_checksum = headers.contains_key(CHECKSUM);
+        let lists_checksums = || String::from_utf8_lossy(body).contains("<ChecksumSHA256>");
+        let message = match operation {
+            _ if !self.is_locked && (has_checksum || headers.contains_key(CHECKSUM_ALGORITHM)) => {
+                "Unsupported header."
+            }
+            Operation::Put | Operation::Part if self.is_locked && !has_checksum => {
+                CHECKSUM_REQUIRED
+            }
+            Operation::Part if has_checksum != self.upload_has_checksums => {
+                "Checksum Type mismatch."
+            }
+            Operation::Complete if self.upload_has_checksums && !lists_checksums() => {
+                "The complete request must include the checksum for each part."
+            }
+            _ => return None,
+        };
+        Some(error_with_message(400, "InvalidRequest", message))
+    }
+
     fn respond(
         &mut self,
         operation: Operation,
@@ -96,6 +131,9 @@ impl Store {
             let value = query.split('&').find_map(|pair| pair.strip_prefix(name));
             value.map_or(0, |value| value.parse().unwrap())
         };
+        if let Some(refusal) = self.refuse_checksum(operation, headers, &body) {
+            return refusal;
+        }
         let etag = [(ETAG, self.version.to_string())];
         match (operation, self.object.clone()) {
             (Operation::Put, Some(_))
@@ -108,6 +146,7 @@ impl Store {
             (Operation::Abort, _) => self.parts = None,
             (Operation::Create, _) => {
                 self.parts = Some(BTreeMap::new());
+                self.upload_has_checksums = headers.contains_key(CHECKSUM_ALGORITHM);
                 return "<Result><UploadId>1</UploadId></Result>".into_response();
             }
             (Operation::Part, _) => {
@@ -136,7 +175,11 @@ impl Store {
                 return (StatusCode::PARTIAL_CONTENT, etag, range, part).into_response();
             }
         }
-        etag.into_response()
+        let mut response = etag.into_response();
+        if let Some(checksum) = headers.get(CHECKSUM) {
+            response.headers_mut().insert(CHECKSUM, checksum.clone());
+        }
+        response
     }
 
     fn page(&self, index: usize) -> String {
@@ -257,8 +300,12 @@ fn whitespace(count: u128) -> impl stream::Stream<Item = io::Result<&'static str
 }
 
 fn error(status: u16, code: &str) -> Response {
+    error_with_message(status, code, "Sorry.")
+}
+
+fn error_with_message(status: u16, code: &str, message: &str) -> Response {
     let body = format!(
-        "<?xml version=\"1.0\"?>\n  <Error><Code>{code}</Code><Message>Sorry.</Message><Token>hunter2</Token></Error>"
+        "<?xml version=\"1.0\"?>\n  <Error><Code>{code}</Code><Message>{message}</Message><Token>hunter2</Token></Error>"
     );
     (StatusCode::from_u16(status).unwrap(), body).into_response()
 }

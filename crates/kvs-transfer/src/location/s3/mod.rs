@@ -3,8 +3,9 @@
 //! Archives are transferred in parts, so memory use and the length of a request don't depend on their size.
 //!
 //! - [`transport`]: retries. [`retries`]: the pauses between them. [`xml`]: errors and listings.
-//! - [`segments`]: the objects of a continuous backup.
+//! - [`segments`]: the objects of a continuous backup. [`checksums`]: uploads to buckets with Object Lock.
 
+mod checksums;
 #[cfg(test)]
 mod mock;
 mod retries;
@@ -36,7 +37,9 @@ use object_store::ClientConfigKey::{NoSystemCertificates, ReadTimeout, Timeout};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Setting};
 use object_store::client::HttpError;
 use object_store::path::Path as Key;
-use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{
+    GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, RetryConfig,
+};
 use tokio::time::sleep;
 
 use super::{Entry, S3Options, until};
@@ -61,6 +64,10 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A client for one bucket.
 pub(super) struct Bucket {
     client: AmazonS3,
+    /// What `client` was built from.
+    settings: AmazonS3Builder,
+    /// The client for uploads, once the bucket has asked for [`checksums`].
+    client_with_checksums: OnceLock<AmazonS3>,
     retries: Retries,
     /// Whether the server honours `If-None-Match`, once that is known.
     has_conditional_put: OnceLock<bool>,
@@ -89,9 +96,11 @@ impl Bucket {
         // fails if one is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let builder = builder.with_http_connector(Connector(retries.clone()));
-        let client = builder.with_bucket_name(bucket).build();
+        let settings = builder.with_bucket_name(bucket);
         Ok(Self {
-            client: client.map_err(|error| refused(one_line(&error)))?,
+            client: settings.clone().build().map_err(|error| refused(one_line(&error)))?,
+            settings,
+            client_with_checksums: OnceLock::new(),
             retries,
             has_conditional_put: OnceLock::new(),
         })
@@ -108,12 +117,15 @@ impl Bucket {
         let size = file.metadata()?.len();
         let mut unfinished: Option<Box<dyn MultipartUpload>> = None;
         let uploaded = async {
+            let mut parts = parts(size, PART_BYTES.max(size.div_ceil(PARTS_MAX)));
+            let first = read(&file, parts.next().unwrap_or_default()).await?;
             if size <= PART_BYTES {
-                self.client.put(&key, read(&file, 0..size).await?.into()).await.map_err(explain)?;
+                self.put(&key, first.into(), PutMode::Overwrite).await.map_err(explain)?;
             } else {
-                let upload = self.client.put_multipart(&key).await.map_err(explain)?;
-                let upload = unfinished.insert(upload);
-                send_parts(upload, &file, size).await?;
+                self.start_upload(&key, first.into(), &mut unfinished).await?;
+            }
+            if let Some(upload) = &mut unfinished {
+                send_parts(upload, &file, parts).await?;
                 self.complete(upload, &key, size).await?;
                 unfinished = None;
             }
@@ -305,14 +317,14 @@ fn configure(
     Ok(builder.with_config(Setting::S3Endpoint, url.as_str().trim_end_matches('/')))
 }
 
-/// Sends all parts of a file.
+/// Sends these parts of a file.
 async fn send_parts(
     upload: &mut Box<dyn MultipartUpload>,
     file: &Arc<File>,
-    size: u64,
+    parts: impl Iterator<Item = Range<u64>>,
 ) -> io::Result<()> {
     let mut in_transit = FuturesUnordered::new();
-    for part in parts(size, PART_BYTES.max(size.div_ceil(PARTS_MAX))) {
+    for part in parts {
         if in_transit.len() == CONCURRENT_PARTS {
             in_transit.try_next().await.map_err(explain)?;
         }

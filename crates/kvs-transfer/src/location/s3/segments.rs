@@ -41,11 +41,11 @@ impl Bucket {
                 result => return result,
             }
         }
-        self.client.put(&key, bytes).await.map(|_| true).map_err(explain)
+        self.put(&key, bytes, PutMode::Overwrite).await.map(|_| true).map_err(explain)
     }
 
     async fn put_if_absent(&self, key: &Key, bytes: PutPayload) -> io::Result<bool> {
-        let Err(error) = self.client.put_opts(key, bytes, PutMode::Create.into()).await else {
+        let Err(error) = self.put(key, bytes, PutMode::Create).await else {
             return Ok(true);
         };
         // The library reports every `409 Conflict` like this too.

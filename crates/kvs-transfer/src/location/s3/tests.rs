@@ -202,6 +202,27 @@ async fn a_locked_object_does_not_spare_the_others() {
 }
 
 #[tokio::test]
+async fn a_bucket_with_object_lock_gets_checksums() {
+    let server = Mock::start(|_, _| None).await;
+    server.with_store(|store| store.is_locked = true);
+    for size in [3, PART_BYTES + 3] {
+        upload(patient(&server), size, pending()).await.unwrap();
+        let stored = server.with_store(|store| store.object.clone()).unwrap();
+        assert!(stored.len() as u64 == size && stored.ends_with(b"end"));
+    }
+    assert_eq!(server.with_store(|store| store.count(Operation::Abort)), 1);
+
+    let bucket = patient(&server);
+    bucket.delete("", vec!["a.zip".to_owned()]).await.unwrap();
+    assert!(bucket.create("a", b"one".into()).await.unwrap());
+    assert_eq!(bucket.has_conditional_put.get(), Some(&true));
+    let puts = || server.with_store(|store| store.count(Operation::Put));
+    let before = puts();
+    assert!(!bucket.create("a", b"two".into()).await.unwrap());
+    assert_eq!(puts(), before + 1, "only the first upload lacks a checksum");
+}
+
+#[tokio::test]
 async fn an_outage_stops_a_long_deletion() {
     let server = Mock::start(|_, _| Some(TRANSIENT[0])).await;
     let names = (0..1_000).map(|n| n.to_string()).collect();

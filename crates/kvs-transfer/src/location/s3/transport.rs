@@ -19,6 +19,7 @@ use object_store::client::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::checksums::MISSING_CHECKSUM;
 use super::retries::Retries;
 use super::{PART_BYTES, xml};
 
@@ -158,6 +159,8 @@ fn check(status: StatusCode, body: &str, expects_document: bool) -> Result<(), P
         permanent(ErrorKind::NotFound)
     } else if status == StatusCode::NOT_IMPLEMENTED || code == Some("NotImplemented") {
         permanent(ErrorKind::Unsupported)
+    } else if status == StatusCode::BAD_REQUEST && asks_for_checksum(document) {
+        permanent(MISSING_CHECKSUM)
     } else if status.is_success() && is_error {
         permanent(ErrorKind::Other)
     } else if expects_document && matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
@@ -167,6 +170,11 @@ fn check(status: StatusCode, body: &str, expects_document: bool) -> Result<(), P
     } else {
         Ok(())
     }
+}
+
+/// Returns whether an error asks for a checksum. Its code is a generic one, and its message names the oldest such header.
+fn asks_for_checksum(error: &str) -> bool {
+    xml::element(error, "Message").is_some_and(|it| it.to_lowercase().contains("content-md5"))
 }
 
 fn is_transient(status: StatusCode) -> bool {
