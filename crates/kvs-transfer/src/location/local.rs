@@ -55,6 +55,14 @@ pub(super) async fn until_full(file: GuardedFile) -> io::Error {
     }
 }
 
+/// Gives an exceeded disk quota the same kind as a full disk.
+pub(super) fn quota_as_full(error: io::Error) -> io::Error {
+    match error.kind() {
+        io::ErrorKind::QuotaExceeded => io::Error::new(io::ErrorKind::StorageFull, error),
+        _ => error,
+    }
+}
+
 pub(super) fn is_fifo(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|found| found.file_type().is_fifo())
 }
@@ -97,6 +105,7 @@ pub(super) async fn write(
         io::copy(&mut archive, &mut pipe).map(drop)
     })
     .await
+    .map_err(quota_as_full)
 }
 
 /// Lists the regular files in a directory.

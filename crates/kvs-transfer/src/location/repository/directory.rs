@@ -11,13 +11,14 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use kvs::archive::shipping::{LocalFile, Storage};
 use kvs::env::private;
+use tempfile::TempPath;
 use tokio::sync::Semaphore;
 
 use super::{Reserve, check_name, delete_leftovers, temporary_file};
 use crate::location::local;
 
-/// The most threads that a hung mount can block. Further calls wait for one of them.
-const THREADS_MAX: usize = 16;
+/// The most threads that a hung mount can block. Further calls wait for one of them. A replay reads 32 objects at a time.
+const THREADS_MAX: usize = 40;
 /// The number of threads that delete files. On a network file system, each deletion is a round trip.
 const DELETING_THREADS: usize = 4;
 /// Objects leave an eighth of the file system free, up to this much. Segments would otherwise fill it while archives fail.
@@ -54,6 +55,33 @@ impl Directory {
         })
         .await
     }
+
+    /// Writes a durable draft, which `publish` moves to the path of `name`.
+    async fn write<T: Send + 'static>(
+        &self,
+        name: &str,
+        bytes: Vec<u8>,
+        publish: fn(TempPath, &Path) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let (root, reserve) = (self.root.clone(), (self.reserve)());
+        let is_first = !self.has_written.swap(true, Ordering::Relaxed);
+        let written = self.with_path(name, move |path| {
+            let dir = parent(path);
+            create_dirs(&root, dir)?;
+            if is_first {
+                delete_drafts(dir);
+            }
+            check_free_space(dir, bytes.len() as u64)?;
+            let (file, draft) = temporary_file(dir, DRAFT_PREFIX)?.into_parts();
+            let mut file = reserve.guard(file);
+            file.write_all(&bytes)?;
+            file.into_inner().sync_all()?;
+            let published = publish(draft, path)?;
+            File::open(dir)?.sync_all()?;
+            Ok(published)
+        });
+        written.await.map_err(local::quota_as_full)
+    }
 }
 
 #[async_trait]
@@ -66,29 +94,18 @@ impl Storage for Directory {
     }
 
     async fn create(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
-        let (root, reserve) = (self.root.clone(), (self.reserve)());
-        let is_first = !self.has_written.swap(true, Ordering::Relaxed);
-        self.with_path(name, move |path| {
-            let dir = parent(path);
-            create_dirs(&root, dir)?;
-            if is_first {
-                delete_drafts(dir);
-            }
-            check_free_space(dir, bytes.len() as u64)?;
-            let (file, draft) = temporary_file(dir, DRAFT_PREFIX)?.into_parts();
-            let mut file = reserve.guard(file);
-            file.write_all(&bytes)?;
-            file.into_inner().sync_all()?;
-            // This is a rename that doesn't replace, or a hard link on file systems without one, such as NFS.
-            let is_created = match draft.persist_noclobber(path) {
-                Ok(()) => true,
-                Err(failed) if failed.error.kind() == ErrorKind::AlreadyExists => false,
-                Err(failed) => return Err(failed.error),
-            };
-            File::open(dir)?.sync_all()?;
-            Ok(is_created)
+        // This is a rename that doesn't replace, or a hard link on file systems without one, such as NFS.
+        self.write(name, bytes, |draft, path| match draft.persist_noclobber(path) {
+            Ok(()) => Ok(true),
+            Err(failed) if failed.error.kind() == ErrorKind::AlreadyExists => Ok(false),
+            Err(failed) => Err(failed.error),
         })
         .await
+    }
+
+    async fn replace(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
+        self.write(name, bytes, |draft, path| Ok(draft.persist(path)?)).await?;
+        Ok(false)
     }
 
     async fn read(&self, name: &str, bytes_max: u64) -> io::Result<Option<Vec<u8>>> {
@@ -226,6 +243,20 @@ mod tests {
         }
         assert!(storage.fetch("log/a/1").await.is_ok());
         assert!(storage.fetch("../backups/log/a/1").await.is_err());
+    }
+
+    #[tokio::test]
+    async fn an_object_is_replaced_and_deleted_at_any_depth() {
+        let (_parent, storage) = storage();
+        for (dir, name) in [("", "a"), ("log", "log/a")] {
+            for bytes in [&b"first"[..], &b"next"[..]] {
+                assert!(!storage.replace(name, bytes.to_vec()).await.unwrap());
+                assert_eq!(storage.read(name, 5).await.unwrap().unwrap(), bytes);
+            }
+            assert_eq!(fs::read_dir(storage.root.join(dir)).unwrap().count(), 1);
+            storage.delete(dir, vec!["a".to_owned()]).await.unwrap();
+            assert!(!storage.exists(name).await.unwrap());
+        }
     }
 
     #[tokio::test]

@@ -52,6 +52,10 @@ impl Storage for Prefix {
         self.client.create(&self.key(name), bytes).await
     }
 
+    async fn replace(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
+        self.client.replace(&self.key(name), bytes).await
+    }
+
     async fn read(&self, name: &str, bytes_max: u64) -> io::Result<Option<Vec<u8>>> {
         self.client.read(&self.key(name), bytes_max).await
     }

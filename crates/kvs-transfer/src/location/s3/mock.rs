@@ -11,7 +11,7 @@ use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, IF_NONE_MATCH, RANGE};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use kvs::env::Background;
@@ -64,6 +64,8 @@ pub(super) struct Store {
     pub(super) ignores_conditions: bool,
     /// Whether the bucket has Object Lock, and so requires checksums. Otherwise it refuses them, as some servers do.
     pub(super) is_locked: bool,
+    /// The version id in the response to a write.
+    pub(super) version_id: Option<&'static str>,
     /// Whether the unfinished upload was started with a checksum algorithm.
     upload_has_checksums: bool,
     /// The number of writes, which is also the object's ETag.
@@ -178,6 +180,9 @@ impl Store {
         let mut response = etag.into_response();
         if let Some(checksum) = headers.get(CHECKSUM) {
             response.headers_mut().insert(CHECKSUM, checksum.clone());
+        }
+        if let Some(id) = self.version_id {
+            response.headers_mut().insert("x-amz-version-id", HeaderValue::from_static(id));
         }
         response
     }

@@ -376,6 +376,7 @@ fn explain(error: object_store::Error) -> io::Error {
     let summary = match kind {
         ErrorKind::NotFound => "the bucket or the object does not exist",
         ErrorKind::PermissionDenied => "access is denied; check the credentials",
+        ErrorKind::StorageFull => "the bucket is full",
         _ => "the object store failed or is unreachable",
     };
     io::Error::new(kind, format!("{summary}: {cause}"))

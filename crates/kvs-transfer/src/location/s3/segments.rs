@@ -1,4 +1,4 @@
-//! The small, immutable objects of a continuous backup. Reading or creating one takes a single request.
+//! The small objects of a continuous backup. Reading or writing one takes a single request.
 
 use std::io::{self, ErrorKind};
 
@@ -42,6 +42,12 @@ impl Bucket {
             }
         }
         self.put(&key, bytes, PutMode::Overwrite).await.map(|_| true).map_err(explain)
+    }
+
+    /// Creates or overwrites an object. Returns whether the bucket keeps its earlier versions.
+    pub(in crate::location) async fn replace(&self, key: &str, bytes: Vec<u8>) -> io::Result<bool> {
+        let stored = self.put(&parse_key(key)?, bytes.into(), PutMode::Overwrite).await;
+        Ok(stored.map_err(explain)?.version.is_some_and(|id| !matches!(&*id, "" | "null")))
     }
 
     async fn put_if_absent(&self, key: &Key, bytes: PutPayload) -> io::Result<bool> {

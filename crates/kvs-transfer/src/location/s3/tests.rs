@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::net::SocketAddr;
 
+use futures_util::future::join_all;
 use tempfile::NamedTempFile;
 use tokio::net::TcpSocket;
 
@@ -220,6 +221,44 @@ async fn a_bucket_with_object_lock_gets_checksums() {
     let before = puts();
     assert!(!bucket.create("a", b"two".into()).await.unwrap());
     assert_eq!(puts(), before + 1, "only the first upload lacks a checksum");
+}
+
+#[tokio::test]
+async fn a_replacement_says_whether_versions_are_kept() {
+    let server = Mock::start(|_, _| None).await;
+    for (n, id, is_kept) in [(0, None, false), (1, Some("null"), false), (2, Some("3HL4kq"), true)]
+    {
+        server.with_store(|store| (store.version_id, store.is_locked) = (id, is_kept));
+        let bucket = patient(&server);
+        assert_eq!(bucket.replace("a", vec![n]).await.unwrap(), is_kept);
+        assert_eq!(bucket.read("a", 1).await.unwrap(), Some(vec![n]));
+    }
+}
+
+#[tokio::test]
+async fn a_full_bucket_is_recognized() {
+    for (status, code) in [(507, "XMinioStorageFull"), (403, "QuotaExceeded")] {
+        let full = Fault::Error(status, code);
+        let server = Mock::start(move |it, _| (it == Operation::Put).then_some(full)).await;
+        let error = patient(&server).create("a", Vec::new()).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::StorageFull, "{error}");
+    }
+}
+
+#[tokio::test]
+async fn reads_do_not_wait_for_each_other() {
+    let server = Mock::start(|_, _| Some(Fault::Hang)).await;
+    let bucket = patient(&server);
+    let all_arrive = async {
+        while server.with_store(|store| store.count(Operation::Get)) < 32 {
+            server.hangs().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = all_arrive => {}
+        reads = join_all((0..32).map(|_| bucket.read("a", 3))) => panic!("{reads:?}"),
+    }
 }
 
 #[tokio::test]

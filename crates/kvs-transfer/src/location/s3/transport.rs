@@ -39,6 +39,9 @@ const TRANSIENT_CODES: &[&str] = &[
     "SlowDown",
 ];
 
+/// The error codes with which servers refuse an upload for lack of space, if their status is not 507.
+const FULL_CODES: &[&str] = &["QuotaExceeded", "XMinioAdminBucketQuotaExceeded"];
+
 /// An extension of a request that replaces [`RESPONSE_BYTES_MAX`] for a successful response.
 #[derive(Clone, Copy)]
 pub(super) struct ResponseBytesMax(pub(super) usize);
@@ -159,6 +162,10 @@ fn check(status: StatusCode, body: &str, expects_document: bool) -> Result<(), P
         permanent(ErrorKind::NotFound)
     } else if status == StatusCode::NOT_IMPLEMENTED || code == Some("NotImplemented") {
         permanent(ErrorKind::Unsupported)
+    } else if status == StatusCode::INSUFFICIENT_STORAGE
+        || code.is_some_and(|code| FULL_CODES.contains(&code))
+    {
+        permanent(ErrorKind::StorageFull)
     } else if status == StatusCode::BAD_REQUEST && asks_for_checksum(document) {
         permanent(MISSING_CHECKSUM)
     } else if status.is_success() && is_error {
