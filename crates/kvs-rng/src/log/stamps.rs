@@ -4,15 +4,18 @@
 //! that could keep the receipt of a board's closing, and lose the feed entry before it. So they come from a Lamport clock in
 //! milliseconds: a node never stamps below a time that it has seen in an entry, in a forwarded command or in a reply. (See Lamport,
 //! *Time, Clocks, and the Ordering of Events in a Distributed System*, 1978.)
+//!
+//! Only a confirmed time may date a write. A node that has just started refuses writes until it has one.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
+use kvs_core::Result;
 use kvs_core::env::{Clock, SteadyClock, TimeFloor};
 use kvs_core::internal::simulated::Safeguard;
 
-use crate::log::Logs;
+use crate::log::{Logs, error};
 
 /// The first byte of a message that starts with a stamp. Other messages start with their version, 1.
 const STAMPED: u8 = 2;
@@ -48,22 +51,47 @@ impl Stamps {
         self.is_on.store(is_on, SeqCst);
     }
 
-    /// Returns the stamp for an entry that is appended now.
-    pub(crate) fn next(&self) -> u64 {
-        let (now_ms, latest_ms) = (self.clock.now_ms(), self.latest_ms.load(SeqCst));
-        if now_ms > latest_ms {
-            return self.latest_ms.fetch_max(now_ms, SeqCst).max(now_ms);
+    /// Fails if a write needs a stamp, and the node's time may be wrong. Call it before a write is accepted.
+    pub(crate) fn check_time(&self) -> Result<()> {
+        if !self.is_on() || self.trusts_clock() {
+            return Ok(());
         }
-        if now_ms == latest_ms || self.is_plausible(latest_ms) {
+        Err(error::unavailable(
+            "the continuous backup needs the time of each write, and no majority of the nodes has agreed on the time \
+             yet; if this lasts, correct the clocks or start the missing nodes",
+        ))
+    }
+
+    fn trusts_clock(&self) -> bool {
+        self.clock.is_confirmed() || !Safeguard::ConfirmedStamps.is_on()
+    }
+
+    /// Returns the stamp for an entry that is appended now. An unconfirmed clock doesn't advance it.
+    pub(crate) fn next(&self) -> u64 {
+        let latest_ms = self.latest();
+        let now_ms = if self.trusts_clock() { self.clock.now_ms() } else { 0 };
+        if now_ms <= latest_ms {
             return latest_ms;
         }
-        self.latest_ms.store(now_ms, SeqCst);
-        now_ms
+        self.latest_ms.fetch_max(now_ms, SeqCst).max(now_ms)
+    }
+
+    /// Returns the latest stamp. One from before a reset is dropped, because it would hide all newer ones.
+    fn latest(&self) -> u64 {
+        let latest_ms = self.latest_ms.load(SeqCst);
+        if self.is_plausible(latest_ms) {
+            return latest_ms;
+        }
+        let now_ms = self.clock.now_ms();
+        match self.latest_ms.compare_exchange(latest_ms, now_ms, SeqCst, SeqCst) {
+            Ok(_) => now_ms,
+            Err(newer_ms) => newer_ms,
+        }
     }
 
     /// Keeps later stamps at or above `stamp_ms`.
     pub(crate) fn observe(&self, stamp_ms: u64) {
-        if stamp_ms > self.latest_ms.load(SeqCst)
+        if stamp_ms > self.latest()
             && self.is_plausible(stamp_ms)
             && Safeguard::CausalStamps.is_on()
         {
@@ -84,7 +112,7 @@ impl Stamps {
     /// Puts the latest stamp and the floor of the ring's time in front of a message, if the ring ships its logs.
     pub(crate) fn attach(&self, mut message: Vec<u8>) -> Vec<u8> {
         if self.is_on() {
-            let stamp_ms = self.latest_ms.load(SeqCst);
+            let stamp_ms = self.latest();
             let floor = self.ring_time.get().map(|clock| clock.floor()).unwrap_or_default();
             let fields = [stamp_ms, floor.resets, floor.time_ms].map(u64::to_be_bytes);
             message.splice(..0, [STAMPED].iter().chain(fields.as_flattened()).copied());

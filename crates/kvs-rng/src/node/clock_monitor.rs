@@ -24,11 +24,11 @@ use crate::version::HybridClock;
 
 /// The pause between two rounds of readings.
 const PERIOD: Duration = Duration::from_secs(1);
-/// The pause while commands wait for the clock to be checked.
-const UNCHECKED_PERIOD: Duration = Duration::from_millis(50);
+/// The pause while commands wait for the time.
+const AWAITED_PERIOD: Duration = Duration::from_millis(50);
 /// Readings with a longer round trip are discarded. A reading's error is half its round trip.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
-/// The limit while commands wait for the clock to be checked, and for a reset. The error stays below [`SKEW_MAX_MS`].
+/// The limit while commands wait for the time, and for a reset. The error stays below [`SKEW_MAX_MS`].
 const SLOW_ROUND_TRIP_MAX: Duration = Duration::from_secs(3);
 
 /// The reply to [`methods::TIME`].
@@ -81,7 +81,7 @@ impl ClockMonitor {
     /// Runs all later rounds.
     pub(super) async fn run(mut self) {
         loop {
-            let period = if self.is_checked() { PERIOD } else { UNCHECKED_PERIOD };
+            let period = if self.is_awaited() { AWAITED_PERIOD } else { PERIOD };
             timeout(period, self.clock.was_reset.notified()).await.ok();
             if let Some(layout) = self.layouts.current() {
                 self.round(&layout, false).await;
@@ -89,8 +89,11 @@ impl ClockMonitor {
         }
     }
 
-    fn is_checked(&self) -> bool {
-        self.clock.is_checked.load(Ordering::Acquire)
+    /// Returns whether commands have to wait for another round.
+    fn is_awaited(&self) -> bool {
+        let is_shipping = || self.layouts.current().is_some_and(|it| it.shipping().is_on);
+        !self.clock.is_checked.load(Ordering::Acquire)
+            || !self.clock.steady.is_confirmed() && is_shipping()
     }
 
     async fn round(&mut self, layout: &Layout, is_first: bool) {
@@ -101,7 +104,7 @@ impl ClockMonitor {
         let others = others.filter(|(id, _)| **id != self.id).map(|(_, member)| member);
         let asked = others.filter(|it| is_first || self.client.address(it.id).is_some());
         let limit =
-            if is_first || self.is_checked() { ROUND_TRIP_MAX } else { SLOW_ROUND_TRIP_MAX };
+            if is_first || !self.is_awaited() { ROUND_TRIP_MAX } else { SLOW_ROUND_TRIP_MAX };
         let replies = asked.take(CLOCKS_MAX - 1).map(|it| self.read(it, limit));
         let replies: Vec<Reply> = join_all(replies).await.into_iter().flatten().collect();
 

@@ -22,7 +22,10 @@
 //! | confirmed | a majority, or a confirmed member | the ring's | run |
 //!
 //! Only a confirmed time raises the floor, so one wrong clock can't drag the ring forward. The only member of a ring is
-//! its own majority. While the ring ships its logs, a node also stays unchecked if the time [is ambiguous](Round::is_ambiguous).
+//! its own majority.
+//!
+//! The slowest clock is safe for expiry, but it would date writes too early for a restore. So while the ring ships its logs, a
+//! checked node only serves reads, and a majority confirms the time only if its clocks agree.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -97,14 +100,6 @@ impl Round<'_> {
         let median = median_offset(self.readings);
         self.readings.iter().filter(|it| it.offset_ms.abs_diff(median) <= SKEW_MAX_MS).count()
     }
-
-    /// Returns whether the clocks disagree, and only a missing member could say which is right. The slowest clock is safe for
-    /// expiry, but it would date writes too early, so that a restore includes writes from after its time.
-    fn is_ambiguous(&self) -> bool {
-        self.ring_time.is_none()
-            && self.readings.len() < self.members.min(CLOCKS_MAX)
-            && self.agreeing() < self.majority().min(self.readings.len())
-    }
 }
 
 /// A node's view of the ring's time.
@@ -173,10 +168,6 @@ impl RingClock {
         let (clock, &Round { readings, members, quorum, .. }) = (&*self.majority, round);
         self.note_members(members);
         let _updating = self.updating.lock();
-        if round.is_shipping && !clock.is_confirmed() && round.is_ambiguous() {
-            self.is_checked.store(false, Ordering::Release);
-            return;
-        }
         let majority = round.majority();
         let confirmed = if members <= 1 { Some(SYSTEM) } else { self.offset(round) };
         if round.agreeing() >= majority || !clock.is_confirmed() {
@@ -219,8 +210,12 @@ impl RingClock {
         }
         let clock = &*self.majority;
         let last = clock.is_confirmed().then(|| clock.offset_ms.load(Ordering::Acquire));
+        let known = last.or(round.ring_time.map(|reading| reading.offset_ms));
+        if known.is_none() && round.is_shipping {
+            return None;
+        }
         let reached = sorted_offsets(round.readings).into_iter().rev().nth(round.majority() - 1);
-        last.or(round.ring_time.map(|reading| reading.offset_ms)).max(reached)
+        known.max(reached)
     }
 }
 
@@ -304,16 +299,26 @@ mod tests {
 
     #[test]
     fn a_ring_that_ships_its_logs_does_not_guess_the_time() {
-        for (times, is_checked) in [
-            (&[NOW, NOW - DAY][..], false),
-            (&[NOW, NOW - 900], true),
-            (&[NOW, NOW - DAY, NOW + DAY], true),
+        for (times, members, is_confirmed) in [
+            (&[NOW, NOW - 900][..], 3, true),
+            (&[NOW, NOW - DAY, NOW], 3, true),
+            (&[NOW, NOW - DAY], 3, false),
+            (&[NOW, NOW - DAY], 2, false),
+            (&[NOW - DAY, NOW - DAY], 5, false),
+            (&[NOW, NOW - DAY, NOW - 2 * DAY], 3, false),
+            (&[NOW, NOW, NOW - DAY, NOW - DAY], 4, false),
         ] {
-            let (clock, _) = clock(NOW);
-            clock.update(&Round { quorum: 1, ..round(&[reading(NOW)], 3) });
+            let (clock, _) = clock(times[0]);
             let readings = Vec::from_iter(times.iter().copied().map(reading));
-            clock.update(&Round { is_shipping: true, ..round(&readings, 3) });
-            assert_eq!(clock.is_checked.load(Ordering::Acquire), is_checked, "{times:?}");
+            let unaided = Round { is_shipping: true, ..round(&readings, members) };
+            clock.update(&unaided);
+            assert!(clock.is_checked.load(Ordering::Acquire), "{times:?} of {members}");
+            assert_eq!(clock.steady.is_confirmed(), is_confirmed, "{times:?} of {members}");
+
+            // One confirmed member is enough, even if it stops afterwards.
+            clock.update(&Round { ring_time: Some(reading(NOW)), ..unaided });
+            clock.update(&unaided);
+            assert_eq!(clock.steady.agreed_ms(), NOW, "{times:?} of {members}");
         }
     }
 

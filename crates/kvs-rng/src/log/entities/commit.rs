@@ -126,7 +126,7 @@ fn join(
     }
     let seen = state.last;
     if is_write {
-        let checked = driver.check_writer(guard.restore);
+        let checked = driver.check_writer(guard.restore).and_then(|()| driver.stamps.check_time());
         let checked = checked.and_then(|()| check_capacity(driver, &state, size));
         checked.inspect_err(|_| guard.counts.cancel())?;
     } else if state.batch.is_none() && state.core.confirms_alone(seen) {

@@ -196,6 +196,7 @@ impl Entities {
     ) -> Result<Vec<Arc<Ticket>>> {
         let mut states: Vec<_> = parts.values().map(|part| (part, part.bucket.lock())).collect();
         self.driver.check_writes()?;
+        self.driver.stamps.check_time()?;
         for ((part, state), payload) in states.iter_mut().zip(payloads.values()) {
             self.driver.seal(&part.bucket, state);
             if !part.is_valid(state) || !state.core.confirms_alone(0) {

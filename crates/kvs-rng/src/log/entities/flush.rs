@@ -79,8 +79,9 @@ impl Entities {
             if bucket.is_dead() || state.core.serving() != Some(epoch) {
                 return Err(error::lost(Outcome::NotApplied));
             }
-            let writes = writes.stamped(self.driver.stamp());
             self.driver.check_writer(restore)?;
+            self.driver.stamps.check_time()?;
+            let writes = writes.stamped(self.driver.stamp());
             check_capacity(&self.driver, &state, writes.size())?;
             let (before, (ticket, outcome)) = (state.last, state.wait(writes.size()));
             let event = Event::Submit { ticket, payloads: vec![writes] };

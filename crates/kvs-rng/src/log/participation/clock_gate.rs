@@ -2,7 +2,7 @@
 //!
 //! A command's writes depend on the time: which keys have expired, when new ones will, and which ids and times entries
 //! get. A bucket's majority is enough for the check, so a node that can own a bucket waits only briefly. With a continuous
-//! backup, those clocks must also agree.
+//! backup, writes also need a [confirmed time](crate::log::stamps::Stamps::check_time).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -29,8 +29,7 @@ impl ClockGate {
         while !self.is_open() {
             if Instant::now() + POLL >= until {
                 return Err(error::unavailable(
-                    "it has not compared its clock with other nodes yet, or their clocks disagree; if this lasts, \
-                     correct the clocks or start the missing nodes",
+                    "it has not compared its clock with other nodes yet; if this lasts, start the missing nodes",
                 ));
             }
             // Boxed, so that the rare wait doesn't enlarge every command's future.
