@@ -84,6 +84,7 @@
 //! |---|---|
 //! | `Log` `0x01`, bucket (`u32`), seq (`u64`) | version `0x01`, entry |
 //! | `Log` `0x02`, bucket | version `0x01`, head: promise, floor, commit, generation of the rows, … |
+//! | `Log` `0x03`, lane (`u8`) | `0x02`, the node's latest stamp and the floor of its time (`stamps.rs`) |
 //! | `Entity`, bucket, generation (`u8`), stored key of the row | the row, in its envelope |
 //! | `Meta` `log/lease` | version `0x01`, the duration in ms of the leases that may be outstanding |
 //! | `Meta` `log/losses` | version `0x02`, how often the node may have lost acknowledged entries, and whether buckets without a head are in doubt |

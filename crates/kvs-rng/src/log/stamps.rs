@@ -2,28 +2,58 @@
 //!
 //! A restore to a time takes from each bucket the entries that are stamped up to that time. If stamps were plain clock readings,
 //! that could keep the receipt of a board's closing, and lose the feed entry before it. So they come from a Lamport clock in
-//! milliseconds: a node never stamps below a time that it has seen in an entry, in a forwarded command or in a reply. (See Lamport,
-//! *Time, Clocks, and the Ordering of Events in a Distributed System*, 1978.)
+//! milliseconds: a node never stamps below a time that it has seen in an entry or in a message. (See Lamport, *Time, Clocks, and the
+//! Ordering of Events in a Distributed System*, 1978.)
 //!
 //! Only a confirmed time may date a write. A node that has just started refuses writes until it has one.
+//!
+//! A stamp far ahead of a node's time is either from before a reset, and must be ignored, or from after a jump of the ring's time
+//! that the node hasn't noticed yet. An entry doesn't say which, but a [`Header`] does. From feature level 5 on, no entry travels
+//! without one: it is in front of each batch of log messages, and in each write of the logs to disk. At level 4, only forwarded
+//! commands and the messages of log shipping have it, and a replica goes by its system clock.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
-use kvs_core::Result;
 use kvs_core::env::{Clock, SteadyClock, TimeFloor};
 use kvs_core::internal::simulated::Safeguard;
+use kvs_core::{Order, Result};
 
+use crate::layout::{Layout, Level};
+use crate::log::disk::format;
 use crate::log::{Logs, error};
 
-/// The first byte of a message that starts with a stamp. Other messages start with their version, 1.
+/// The first byte of a [`Header`]. Other messages start with their version, 1.
 const STAMPED: u8 = 2;
 /// A stamp that is further ahead of the ring's time comes from before a reset of that time.
 const LEAD_MAX_MS: u64 = 60_000;
 
 /// Returns the system time if it has jumped ahead, and the node can't tell yet whether the ring's time has too.
 type Jump = Box<dyn Fn() -> Option<u64> + Send + Sync>;
+
+/// A node's latest stamp, with the floor of the ring's time that justifies it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Header {
+    stamp_ms: u64,
+    floor: TimeFloor,
+}
+
+impl Header {
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
+        let fields = [self.stamp_ms, self.floor.resets, self.floor.time_ms].map(u64::to_be_bytes);
+        [[STAMPED].as_slice(), fields.as_flattened()].concat()
+    }
+
+    /// Returns the header at the start of `bytes` if there is one, and the rest.
+    fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
+        let mut rest = bytes.strip_prefix(&[STAMPED])?;
+        let mut next =
+            || rest.split_off(..size_of::<u64>())?.try_into().ok().map(u64::from_be_bytes);
+        let (stamp_ms, floor) = (next()?, TimeFloor { resets: next()?, time_ms: next()? });
+        Some((Self { stamp_ms, floor }, rest))
+    }
+}
 
 /// A node's source of stamps.
 pub(crate) struct Stamps {
@@ -32,14 +62,23 @@ pub(crate) struct Stamps {
     ring_time: OnceLock<Arc<SteadyClock>>,
     jump: OnceLock<Jump>,
     is_on: AtomicBool,
+    /// Whether log messages and disk writes have a header too.
+    covers_logs: AtomicBool,
     /// The latest stamp that this node has issued or seen.
     latest_ms: AtomicU64,
 }
 
 impl Stamps {
-    pub(crate) fn new(clock: Arc<dyn Clock>, is_on: bool) -> Self {
-        let (ring_time, jump, latest_ms) = Default::default();
-        Self { clock, ring_time, jump, is_on: is_on.into(), latest_ms }
+    /// Creates a source that is off until it [follows](Self::follow) a layout.
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+        let (ring_time, jump, is_on, covers_logs, latest_ms) = Default::default();
+        Self { clock, ring_time, jump, is_on, covers_logs, latest_ms }
+    }
+
+    /// Returns a source for a ring without a backup.
+    #[cfg(test)]
+    pub(crate) fn off() -> Arc<Self> {
+        Arc::new(Self::new(Arc::new(kvs_core::env::ManualClock::new(0))))
     }
 
     /// Returns whether the ring ships its logs.
@@ -47,7 +86,10 @@ impl Stamps {
         self.is_on.load(SeqCst)
     }
 
-    pub(crate) fn set_on(&self, is_on: bool) {
+    /// Switches stamps on or off, as `layout` requires.
+    pub(crate) fn follow(&self, layout: &Layout) {
+        let is_on = layout.shipping().is_on;
+        self.covers_logs.store(is_on && layout.level() >= Level::V5, SeqCst);
         self.is_on.store(is_on, SeqCst);
     }
 
@@ -101,33 +143,52 @@ impl Stamps {
 
     /// Returns `false` if the ring's time has been reset to long before `stamp_ms`.
     pub(crate) fn is_plausible(&self, stamp_ms: u64) -> bool {
-        self.is_near_ring_time(stamp_ms)
+        is_near(stamp_ms, self.clock.now_ms())
+            || !self.clock.is_confirmed()
             || self.jump.get().and_then(|jump| jump()).is_some_and(|ms| is_near(stamp_ms, ms))
     }
 
-    fn is_near_ring_time(&self, stamp_ms: u64) -> bool {
-        is_near(stamp_ms, self.clock.now_ms()) || !self.clock.is_confirmed()
+    fn header(&self) -> Header {
+        // In this order, the floor is at least the one that made the stamp plausible.
+        let stamp_ms = self.latest();
+        let floor = self.ring_time.get().map(|clock| clock.floor()).unwrap_or_default();
+        Header { stamp_ms, floor }
     }
 
-    /// Puts the latest stamp and the floor of the ring's time in front of a message, if the ring ships its logs.
+    /// Puts a header in front of a message, if the ring ships its logs.
     pub(crate) fn attach(&self, mut message: Vec<u8>) -> Vec<u8> {
         if self.is_on() {
-            let stamp_ms = self.latest();
-            let floor = self.ring_time.get().map(|clock| clock.floor()).unwrap_or_default();
-            let fields = [stamp_ms, floor.resets, floor.time_ms].map(u64::to_be_bytes);
-            message.splice(..0, [STAMPED].iter().chain(fields.as_flattened()).copied());
+            message.splice(..0, self.header().to_bytes());
         }
         message
     }
 
-    /// Observes the stamp of a message if it has one, and returns the rest.
+    /// Like [`attach`](Self::attach), for a batch of log messages.
+    pub(crate) fn attach_to_log(&self, messages: Vec<u8>) -> Vec<u8> {
+        if self.covers_logs.load(SeqCst) { self.attach(messages) } else { messages }
+    }
+
+    /// Returns the header for a write of the logs to disk. There is none before the stored ones [are read](Logs::share_ring_time).
+    pub(crate) fn header_to_store(&self) -> Option<Header> {
+        (self.covers_logs.load(SeqCst) && self.ring_time.get().is_some()).then(|| self.header())
+    }
+
+    /// Observes the header of a message if it has one, and returns the rest.
     pub(crate) fn receive<'a>(&self, message: &'a [u8]) -> &'a [u8] {
-        let Some((stamp_ms, floor, rest)) = split(message) else { return message };
-        // If all system clocks have jumped ahead, the sender may have noticed that first. Resets are left to the clock monitor.
-        if !self.is_near_ring_time(stamp_ms)
-            && let Some(clock) = self.ring_time.get().filter(|it| it.floor().resets == floor.resets)
+        let Some((Header { stamp_ms, floor }, rest)) = Header::split(message) else {
+            return message;
+        };
+        // An unconfirmed time may still go back to the floor.
+        if !(self.clock.is_confirmed() && is_near(stamp_ms, self.clock.now_ms()))
+            && let Some(clock) = self.ring_time.get()
         {
-            clock.raise(floor);
+            // If the ring's time has jumped ahead, the sender has noticed that first. Resets are left to the clock monitor.
+            let resets = clock.floor().resets;
+            if floor.resets == resets {
+                clock.raise(floor);
+            } else if floor.resets < resets {
+                return rest;
+            }
         }
         self.observe(stamp_ms);
         rest
@@ -138,19 +199,33 @@ fn is_near(stamp_ms: u64, now_ms: u64) -> bool {
     stamp_ms <= now_ms.saturating_add(LEAD_MAX_MS)
 }
 
-/// The inverse of [`Stamps::attach`].
-fn split(message: &[u8]) -> Option<(u64, TimeFloor, &[u8])> {
-    let mut rest = message.strip_prefix(&[STAMPED])?;
-    let mut next = || rest.split_off(..size_of::<u64>())?.try_into().ok().map(u64::from_be_bytes);
-    let (stamp_ms, floor) = (next()?, TimeFloor { resets: next()?, time_ms: next()? });
-    Some((stamp_ms, floor, rest))
-}
-
 impl Logs {
-    /// Lets stamped messages advance `clock`, which must be the clock of these logs.
-    pub(crate) fn share_ring_time(&self, clock: Arc<SteadyClock>, jump: Jump) {
-        let _ = self.driver.stamps.jump.set(jump);
-        let _ = self.driver.stamps.ring_time.set(clock);
+    /// Lets headers advance `clock`, which must be the clock of these logs. It starts with those that the last run has stored.
+    pub(crate) async fn share_ring_time(&self, clock: Arc<SteadyClock>, jump: Jump) -> Result<()> {
+        let stamps = &self.driver.stamps;
+        if stamps.is_on() {
+            for Header { stamp_ms, floor } in self.stored_headers().await? {
+                clock.raise(floor);
+                if floor.resets == clock.floor().resets {
+                    stamps.observe(stamp_ms);
+                }
+            }
+        }
+        let _ = stamps.jump.set(jump);
+        let _ = stamps.ring_time.set(clock);
+        Ok(())
+    }
+
+    /// Reads the header that each lane has written last.
+    async fn stored_headers(&self) -> Result<Vec<Header>> {
+        let all = format::all_stamps();
+        let rows = match self.driver.rows.scan(all, Order::Ascending, usize::MAX, usize::MAX).await
+        {
+            // The other members still know the time.
+            Err(error) if error.is_damage() => Vec::new(),
+            rows => rows?,
+        };
+        Ok(rows.iter().filter_map(|row| Some(Header::split(&row.value)?.0)).collect())
     }
 }
 
@@ -163,7 +238,7 @@ mod tests {
     fn stamps(floor: TimeFloor) -> Stamps {
         let clock = Arc::new(SteadyClock::new(Arc::new(ManualClock::new(1_000))));
         clock.raise(floor);
-        Stamps { ring_time: clock.clone().into(), ..Stamps::new(clock, true) }
+        Stamps { ring_time: clock.clone().into(), is_on: true.into(), ..Stamps::new(clock) }
     }
 
     #[test]
@@ -174,5 +249,24 @@ mod tests {
             assert_eq!(receiver.receive(&sender.attach(vec![1, 7])), [1, 7]);
             assert_eq!(receiver.next(), expected);
         }
+    }
+
+    #[test]
+    fn a_stamp_from_before_a_reset_hides_no_newer_one() {
+        let stamps = stamps(TimeFloor { resets: 0, time_ms: 10 * LEAD_MAX_MS });
+        assert_eq!(stamps.next(), 10 * LEAD_MAX_MS);
+        stamps.ring_time.get().unwrap().raise(TimeFloor { resets: 1, time_ms: 0 });
+        stamps.observe(1_500);
+        assert_eq!(stamps.next(), 1_500);
+    }
+
+    #[test]
+    fn the_format_is_stable() {
+        let header = Header { stamp_ms: 0x104, floor: TimeFloor { resets: 2, time_ms: 0x103 } };
+        let bytes = b"\x02\0\0\0\0\0\0\x01\x04\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\x01\x03";
+        assert_eq!(header.to_bytes(), bytes);
+        assert_eq!(Header::split(bytes), Some((header, [].as_slice())));
+        assert_eq!(Header::split(&bytes[..24]), None);
+        assert_eq!(format::stamp_key(1), [kvs_core::RowKind::Log as u8, 3, 1]);
     }
 }

@@ -209,11 +209,9 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     logs.limit_transfers(config.transfer_rate);
     logs.limit_retention(config.log_retention);
     logs.require_checked_clock(ring_clock.is_checked.clone());
-    logs.share_ring_time(ring_clock.steady.clone(), {
-        let clock = ring_clock.clone();
-        Box::new(move || clock.jumped_to_ms())
-    });
     let _ = closing.1.set(logs.clone());
+    let clock = ring_clock.clone();
+    logs.share_ring_time(ring_clock.steady.clone(), Box::new(move || clock.jumped_to_ms())).await?;
     // The logs close first, so that the replica's clean-stop marker covers the whole store.
     let bucket_stores: BucketStores =
         Arc::new([Box::new(logs.clone()), Box::new(coordinator.clone())]);

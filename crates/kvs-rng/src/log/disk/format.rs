@@ -22,6 +22,7 @@ const KIND: u8 = RowKind::Log as u8;
 /// The key byte after the row kind. `0x00` belongs to the layout's log.
 const ENTRY: u8 = 0x01;
 const HEAD: u8 = 0x02;
+const STAMP: u8 = 0x03;
 
 /// The persistent state of a bucket's log, other than its entries. Version 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,6 +84,16 @@ pub(crate) fn entries_after(bucket: Bucket, seq: u64) -> Range {
 /// Returns the key of a bucket's head.
 pub(crate) fn head_key(bucket: Bucket) -> Vec<u8> {
     [&[KIND, HEAD], bucket.0.to_be_bytes().as_slice()].concat()
+}
+
+/// Returns the key of the latest stamp that a lane of the writer has stored.
+pub(crate) fn stamp_key(lane: usize) -> [u8; 3] {
+    [KIND, STAMP, u8::try_from(lane).unwrap_or(u8::MAX)]
+}
+
+/// Returns the key range of the stamps of all lanes.
+pub(crate) fn all_stamps() -> Range {
+    (Bound::Included(vec![KIND, STAMP]), Bound::Excluded(vec![KIND, STAMP + 1]))
 }
 
 /// Returns the key of the node's lease duration.

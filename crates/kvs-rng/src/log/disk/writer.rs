@@ -22,6 +22,7 @@ use super::rows;
 use super::snapshot::Snapshots;
 use crate::bucket_store::Removal;
 use crate::log::bucket::BucketLog;
+use crate::log::stamps::Stamps;
 
 /// Writes the changes of all buckets of a node.
 pub(crate) struct Writer {
@@ -35,6 +36,7 @@ pub(crate) struct Writer {
     /// Deletes buckets that have left this node.
     pub(crate) removal: Removal,
     pub(crate) queue: WriteQueue,
+    stamps: Arc<Stamps>,
     writes: AtomicU64,
 }
 
@@ -73,7 +75,7 @@ impl WrittenBucket {
 }
 
 impl Writer {
-    pub(crate) fn new(store: &Store, lanes: usize) -> Self {
+    pub(crate) fn new(store: &Store, lanes: usize, stamps: Arc<Stamps>) -> Self {
         // Entries and snapshot pages have passed the checks in `participation/disk_space.rs`.
         let store = store.admitted();
         let rows = store.raw();
@@ -86,6 +88,7 @@ impl Writer {
             rows,
             synced: store.synced().raw(),
             queue: WriteQueue::new(lanes),
+            stamps,
             writes: AtomicU64::new(0),
         }
     }
@@ -135,13 +138,14 @@ impl Writer {
                 }
             }
             if !changes.is_empty() || !abandoned.is_empty() {
-                return Some(self.write(changes, abandoned.into_values().collect()).await);
+                return Some(self.write(lane, changes, abandoned.into_values().collect()).await);
             }
         }
     }
 
     async fn write(
         &self,
+        lane: usize,
         mut groups: Vec<Vec<Changes>>,
         abandoned: Vec<Arc<BucketLog>>,
     ) -> WriteDone {
@@ -159,12 +163,17 @@ impl Writer {
         let changes: Vec<&Changes> = sorted.into_iter().map(|(it, _)| &*it).collect();
         let result = match changes.is_empty() {
             true => Ok(()),
-            false => self.write_all(&changes, &buckets).await,
+            false => self.write_all(lane, &changes, &buckets).await,
         };
         WriteDone { result, buckets, abandoned }
     }
 
-    async fn write_all(&self, changes: &[&Changes], buckets: &[WrittenBucket]) -> Result<()> {
+    async fn write_all(
+        &self,
+        lane: usize,
+        changes: &[&Changes],
+        buckets: &[WrittenBucket],
+    ) -> Result<()> {
         let bytes = changes.iter().map(|it| it.size()).sum();
         let mut writes = WriteSet::with_capacity(changes.len() * 4, bytes);
         let (mut sync, mut buffer) = (false, Vec::new());
@@ -199,6 +208,9 @@ impl Writer {
                 writes.stored(&format::head_key(bucket.id), Some(&buffer));
             }
         }
+        if let Some(header) = self.stamps.header_to_store() {
+            writes.stored(&format::stamp_key(lane), Some(&header.to_bytes()));
+        }
         let rows = if sync { &self.synced } else { &self.rows };
         rows.write(writes).await?;
         self.writes.fetch_add(1, Ordering::Relaxed);
@@ -228,7 +240,7 @@ mod tests {
     #[tokio::test]
     async fn queued_changes_share_a_write() {
         let store = Store::memory();
-        let (writer, first, second) = (Writer::new(&store, 1), bucket(1), bucket(2));
+        let (writer, first, second) = (Writer::new(&store, 1, Stamps::off()), bucket(1), bucket(2));
         assert!(!writer.queue.begin(0), "the queue is empty");
         for work in [change(&first, 1), change(&second, 1), change(&first, 2)] {
             writer.queue.push(work);
@@ -266,7 +278,8 @@ mod tests {
 
     #[tokio::test]
     async fn changes_after_an_abandoned_write_are_abandoned() {
-        let (writer, first, second) = (Writer::new(&Store::memory(), 1), bucket(1), bucket(2));
+        let (writer, first, second) =
+            (Writer::new(&Store::memory(), 1, Stamps::off()), bucket(1), bucket(2));
         let of = |buckets: &[&Arc<BucketLog>]| {
             let change = |bucket: &&Arc<BucketLog>| Changes::new(bucket, Head::default());
             Work::Changes(buckets.iter().map(change).collect())
@@ -282,7 +295,7 @@ mod tests {
 
     #[tokio::test]
     async fn changes_after_a_failed_write_are_skipped() {
-        let (writer, bucket) = (Writer::new(&Store::memory(), 1), bucket(1));
+        let (writer, bucket) = (Writer::new(&Store::memory(), 1, Stamps::off()), bucket(1));
         writer.queue.push(change(&bucket, 1));
         bucket.set_role(Role::Dead);
         assert!(writer.queue.begin(0) && writer.next(0).await.is_none());

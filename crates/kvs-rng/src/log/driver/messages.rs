@@ -55,7 +55,7 @@ impl Driver {
     /// # Errors
     /// The request is invalid, or this node is not participating. Nothing was changed.
     pub(crate) async fn handle(self: &Arc<Self>, from: NodeId, body: &[u8]) -> Result<Vec<u8>> {
-        let items: Vec<Item> = format::decode(MESSAGES, body)?;
+        let items: Vec<Item> = format::decode(MESSAGES, self.stamps.receive(body))?;
         self.participation.check()?;
         self.peers.latency.note_work(from, items.len(), body.len());
         let serving = Serving::begin(self, from);
@@ -72,7 +72,8 @@ impl Driver {
                 return Err(error::unavailable("its disk write failed"));
             }
         }
-        format::encode(MESSAGES, &serving.driver.outbox.answers(from))
+        let answers = format::encode(MESSAGES, &serving.driver.outbox.answers(from))?;
+        Ok(self.stamps.attach_to_log(answers))
     }
 
     /// Delivers messages to their buckets. Returns the change numbers that must be persisted before replying.

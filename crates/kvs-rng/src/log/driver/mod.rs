@@ -77,7 +77,7 @@ pub(crate) struct Driver {
     schedules: Schedules,
     dispatch: Dispatch,
     retention: Retention,
-    pub(crate) stamps: Stamps,
+    pub(crate) stamps: Arc<Stamps>,
     /// The time up to which the backup has all entries of the ring.
     pub(crate) shipped_ms: AtomicU64,
     sweep: Sweep,
@@ -103,7 +103,9 @@ impl Driver {
         env: Env,
     ) -> Result<Self> {
         let Start { node: id, incarnation, may_have_lost, is_sound, read_lease } = start;
-        let (heads, writer) = (format::heads(&store.raw()).await?, Writer::new(store, lanes));
+        let stamps = Arc::new(Stamps::new(env.clock.clone()));
+        let heads = format::heads(&store.raw()).await?;
+        let writer = Writer::new(store, lanes, stamps.clone());
         // An earlier release kept no bound on its promises.
         let promised = heads.iter().map(|(_, head)| head.promised.counter).max();
         writer.epochs.reserve(promised.unwrap_or(0)).await?;
@@ -127,10 +129,12 @@ impl Driver {
         let detects_slow_owners = read_lease.is_zero();
         let peers = Arc::new(PeerHealth::new(id, peers, layouts.clone(), detects_slow_owners));
         let notifier = Notifier::start(id, peers.clone(), layouts.clone(), env.random.clone());
-        let ships = layouts.current().is_some_and(|layout| layout.shipping().is_on);
+        if let Some(layout) = layouts.current() {
+            stamps.follow(&layout);
+        }
         Ok(Self {
             id,
-            stamps: Stamps::new(env.clock.clone(), ships),
+            stamps: stamps.clone(),
             shipped_ms: AtomicU64::new(0),
             is_standby: layouts.current().is_some_and(|layout| layout.is_standby()).into(),
             // Start at a random number, so that watch versions from different owners don't collide.
@@ -141,7 +145,7 @@ impl Driver {
             lag: Lag::new(layouts.current().is_some()),
             waits_for_transfers: AtomicBool::new(true),
             layouts,
-            outbox: Outbox::new(peers.clone(), lanes),
+            outbox: Outbox::new(peers.clone(), lanes, stamps),
             notifier,
             peers,
             rows: store.raw(),
@@ -365,7 +369,7 @@ impl Driver {
     /// Updates the voters of all open buckets.
     pub(crate) fn layout_changed(self: &Arc<Self>) {
         let Some(layout) = self.layouts.current() else { return };
-        self.stamps.set_on(layout.shipping().is_on);
+        self.stamps.follow(&layout);
         self.is_standby.store(layout.is_standby(), Ordering::Relaxed);
         for bucket in self.buckets.all() {
             self.renew_voters(&bucket, &layout);

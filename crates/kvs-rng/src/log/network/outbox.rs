@@ -27,6 +27,7 @@ use crate::identity::NodeId;
 use crate::log::REQUEST;
 use crate::log::core::release_capacity;
 use crate::log::disk::format;
+use crate::log::stamps::Stamps;
 
 /// The size limit of a request. A single message may exceed it.
 const FRAME_BYTES: usize = 4 << 20;
@@ -74,6 +75,7 @@ enum Due {
 /// Sends the messages of all buckets of a node.
 pub(crate) struct Outbox {
     peers: Arc<PeerHealth>,
+    stamps: Arc<Stamps>,
     lanes: Shards<BTreeMap<NodeId, PeerQueue>>,
     calls: AtomicU64,
     is_closed: AtomicBool,
@@ -114,9 +116,9 @@ pub(crate) struct Sent {
 }
 
 impl Outbox {
-    pub(crate) fn new(peers: Arc<PeerHealth>, lanes: usize) -> Self {
+    pub(crate) fn new(peers: Arc<PeerHealth>, lanes: usize, stamps: Arc<Stamps>) -> Self {
         let (calls, is_closed) = (AtomicU64::new(0), AtomicBool::new(false));
-        Self { peers, lanes: Shards::new(lanes), calls, is_closed }
+        Self { peers, stamps, lanes: Shards::new(lanes), calls, is_closed }
     }
 
     /// Returns one lane's share of a limit.
@@ -264,7 +266,7 @@ impl Outbox {
         let asked = items.iter().filter(|item| item.message.is_request());
         let asked = asked.map(|item| Bucket(item.bucket)).collect();
         let body = match format::encode_in(Vec::with_capacity(bytes), WHAT, &items) {
-            Ok(body) if !self.is_closed() => body,
+            Ok(body) if !self.is_closed() => self.stamps.attach_to_log(body),
             Ok(_) => return Sent { asked, answers: None },
             Err(error) => {
                 tracing::error!(%to, %error, "could not encode log messages");
@@ -275,7 +277,7 @@ impl Outbox {
         self.calls.fetch_add(1, Ordering::Relaxed);
         let answers = self.peers.call(to, REQUEST, body, timeout).await.ok();
         let answers = answers.map(|answers| {
-            format::decode(WHAT, &answers).unwrap_or_else(|error| {
+            format::decode(WHAT, self.stamps.receive(&answers)).unwrap_or_else(|error| {
                 tracing::warn!(%to, %error, "could not decode a peer's log messages");
                 Vec::new()
             })
@@ -358,7 +360,7 @@ mod tests {
         let echo = Arc::new(FakePeer::default());
         let peers = PeerHealth::new(me, echo.clone(), echo, false);
         let epoch = Epoch { counter: 1, node: me, incarnation: Incarnation(1) };
-        (Outbox::new(Arc::new(peers), lanes), other, epoch)
+        (Outbox::new(Arc::new(peers), lanes, Stamps::off()), other, epoch)
     }
 
     fn ask(bucket: u32, epoch: Epoch) -> Item {

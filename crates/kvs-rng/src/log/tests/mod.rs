@@ -30,6 +30,7 @@ mod sessions;
 mod single_replica;
 mod slow_owner;
 mod spread;
+mod stamps;
 mod sweep;
 mod trim;
 mod unavailable;
