@@ -543,6 +543,11 @@ fn shipping_without_causal_stamps_is_detected() {
 }
 
 #[test]
+fn shipping_without_confirmed_stamps_is_detected() {
+    assert_fails_without(Rule::ConfirmedStamps, "is there, but began later");
+}
+
+#[test]
 fn shipping_without_held_entries_is_detected() {
     assert_fails_without(Rule::HeldEntries, "the backup has no gap");
 }

@@ -1,7 +1,7 @@
 //! Safety rules that can be disabled. A check fails without any one of them.
 //!
 //! Most rules are disabled in the node's environment: in the [entities](crate::entities), in other nodes' requests, on the
-//! disk, or by interfering with the node's time. Eight have a switch, which only builds of the simulation contain. Each rule
+//! disk, or by interfering with the node's time. Some have a switch, which only builds of the simulation contain. Each rule
 //! has a scenario that shows why it is needed. For some rules, that is the ordinary scenario of the seed.
 
 mod entities;
@@ -79,6 +79,8 @@ pub enum Rule {
     HeldEntries,
     /// After a loss of writes, a bucket without a head is in doubt too, because the head may be among them.
     LostHeads,
+    /// While the ring ships its logs, a node writes only once its time is confirmed.
+    ConfirmedStamps,
 }
 
 impl Rule {
@@ -93,6 +95,7 @@ impl Rule {
             Self::CausalStamps => Some(Safeguard::CausalStamps),
             Self::HeldEntries => Some(Safeguard::HeldEntries),
             Self::LostHeads => Some(Safeguard::LostHeads),
+            Self::ConfirmedStamps => Some(Safeguard::ConfirmedStamps),
             _ => None,
         }
     }

@@ -106,6 +106,15 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             let (shipping, faults) = (Some(Shipping::default()), (1..5).map(jump).collect());
             Scenario { clients: 0, shipping, faults, ..calm }
         }
+        // After an outage, two of the three nodes return, and one of them has a slow clock.
+        Rule::ConfirmedStamps => {
+            let (down, up) = (at(500), at(11_000));
+            let mut faults = Vec::from_iter((0..calm.nodes).map(|node| (down, Fault::Kill(node))));
+            faults.push((down, Fault::Clock(0, -3_600_000)));
+            faults.extend([(up, Fault::Start(0)), (up, Fault::Start(1))]);
+            let shipping = Some(Shipping::default());
+            Scenario { clients: 0, lasts_ms: 17_000, shipping, faults, ..calm }
+        }
         // The logs are trimmed while the storage is unavailable.
         Rule::HeldEntries => {
             let shipping = Some(Shipping { outage_ms: (0, calm.lasts_ms), ..Shipping::default() });

@@ -15,6 +15,7 @@ use kvs_core::env::Clock;
 use kvs_rng::node::Node;
 use parking_lot::Mutex;
 
+use crate::clock::SKEW_MAX_MS;
 use crate::probes::Probed;
 use crate::workloads::Context;
 use crate::world::{Phase, World};
@@ -24,6 +25,10 @@ const PREFIX: &str = "journal/";
 const PAUSE_MS_MAX: u64 = 400;
 /// How far a stamp may be ahead of all clocks. Each round of shipping may add a millisecond.
 const LEAD_MS: u64 = 20;
+/// The oldest reading of a clock that a node may still be waiting for.
+const READING_AGE_MS_MAX: u64 = 3_000;
+/// The largest majority that a node needs to confirm its time.
+const MAJORITY_MAX: usize = 4;
 
 /// The writes of all clients. Clones share them.
 #[derive(Clone, Default)]
@@ -37,7 +42,7 @@ pub(crate) struct Journal {
 struct Write {
     /// The same client's last acknowledged write.
     follows: Option<u64>,
-    /// The slowest clock at the start, or `None` if the write was refused.
+    /// The earliest stamp that was possible at the start, or `None` if the write was refused.
     begun_ms: Option<u64>,
     /// Whether all nodes knew the ring's time at the start.
     is_confirmed: bool,
@@ -64,7 +69,7 @@ impl Journal {
         }
         let mut follows = None;
         while context.is_working() {
-            let begun_ms = self.clocks.lock().values().map(|clock| clock.now_ms()).min();
+            let begun_ms = self.earliest_ms(&context.world, node);
             let is_confirmed = self.clocks.lock().values().all(|clock| clock.is_confirmed());
             let id = context.world.next_id();
             let write = Write { follows, begun_ms, is_confirmed, acknowledged_ms: None };
@@ -95,6 +100,24 @@ impl Journal {
         for write in pending.filter(|it| !it.is_confirmed) {
             write.begun_ms = write.begun_ms.map(|ms| ms.min(slowest_ms));
         }
+    }
+
+    /// Returns the earliest stamp that a write can get from now on. A starting node's slow clock is no excuse: the node has to take
+    /// its time from a confirmed member, or from a majority of the system clocks.
+    fn earliest_ms(&self, world: &World, node: &Node) -> Option<u64> {
+        let since_ms = world.time.ms().saturating_sub(READING_AGE_MS_MAX);
+        let mut system =
+            Vec::from_iter(world.machines.iter().map(|it| *it.clock.shown(since_ms).start()));
+        system.sort_unstable();
+        let members = node.layout().map_or(0, |layout| layout.members().len());
+        let majority_ms = system.get((members / 2).min(MAJORITY_MAX - 1)).copied();
+
+        let clocks = self.clocks.lock();
+        let confirmed = clocks.values().filter(|clock| clock.is_confirmed());
+        let source_ms = confirmed.map(|clock| clock.now_ms()).chain(majority_ms).min()?;
+        let slowest_ms = clocks.values().map(|clock| clock.now_ms()).min()?;
+        // The median of agreeing clocks may be behind one of them, and a node may be behind that median.
+        Some(slowest_ms.max(source_ms.saturating_sub(2 * SKEW_MAX_MS)))
     }
 
     /// Returns the latest stamp that a write can have by now. A starting node's wrong clock must not affect stamps.
