@@ -2,6 +2,8 @@
 
 use clap::ValueEnum;
 use kvs_sim::operations::Operation::{self, *};
+use kvs_sim::random::Draw;
+use kvs_sim::scenario::Fault;
 use kvs_sim::{Scenario, run, workloads};
 
 /// Declares a test for each pinned seed, and the list of their operations.
@@ -128,6 +130,29 @@ fn a_node_that_restarts_while_cut_off_does_not_write_to_the_old_database() {
 fn stamps_stay_causal_on_a_node_that_is_late_to_confirm_a_jump() {
     let scenario = Scenario::new(13_070, Some(3)).during(&[Rebalance, Builds, Backup, Restore]);
     assert_eq!(run(scenario.with_shipping().with_bad_disk()).violations, []);
+}
+
+/// Returns the scenario of `--shipping --during-any --seed 42`, before its HTTP workload. Four nodes restart one after another, while
+/// one clock is 25 s slow and another 30 s fast.
+fn seed_42() -> Scenario {
+    let scenario = Scenario::new(42, None).during(&Operation::of_seed(42));
+    let has_slow_clock = scenario.has(|it| matches!(it, Fault::Clock(_, ..-20_000)));
+    assert!(has_slow_clock && !Scenario::draws_bad_disk(42), "the seed has another scenario now");
+    scenario
+}
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn seed_42_dates_no_write_too_early() {
+    assert!(Draw::new(42, "http").chance(50), "the seed has no HTTP workload any more");
+    assert_eq!(run(seed_42().with_http().with_shipping()).violations, []);
+}
+
+/// Release 0.1.2 had no HTTP workload, and failed with these faults.
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn seed_42_dates_no_write_too_early_without_http() {
+    assert_eq!(run(seed_42().with_shipping()).violations, []);
 }
 
 #[test]
