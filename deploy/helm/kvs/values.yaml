@@ -93,6 +93,10 @@ standby:
   delay: ""
   # The primary's ID, if the location has the backups of several clusters.
   cluster: ""
+  # The server and the region of the primary's bucket, if they differ from those of `backup`. For other credentials, add
+  # KVS_STANDBY_AWS_ACCESS_KEY_ID and KVS_STANDBY_AWS_SECRET_ACCESS_KEY to backup.credentialsSecret.
+  s3Endpoint: ""
+  s3Region: ""
 
 metrics:
   # Adds a PodMonitor for the Prometheus Operator, and the user `prometheus`, which can read no keys. Put its password

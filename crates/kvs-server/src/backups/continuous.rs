@@ -1,14 +1,14 @@
 //! Connects the schedule to the continuous backup: opens its repository, and notices when it needs a base.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use kvs::Kvs;
 use kvs::archive::shipping::{Repository, Shipper};
+use kvs::{Kvs, ReserveGuard};
 use kvs_frontend::ServeError;
-use kvs_frontend::error::Result;
 use kvs_frontend::status::backups::{BackupState, BackupStatus, Backups};
-use kvs_transfer::location::{Location, S3Options};
+use kvs_transfer::location::{RepositoryOptions, S3Options};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -24,16 +24,15 @@ pub(super) fn lacks_snapshots(kvs: &Kvs) -> bool {
     kvs.node().is_some_and(|node| matches!(node.store().engine_name(), "fs" | "leveldb"))
 }
 
-/// Opens a repository whose files leave the disk space that the node needs. That reserve grows with the store.
-pub(super) fn open_repository(
-    kvs: &Kvs,
-    location: &Location,
-    s3: &S3Options,
-    staging_dir: PathBuf,
-) -> Result<Repository> {
+/// Returns the options of a repository whose files leave the disk space that the node needs. That reserve grows with the store.
+pub(super) fn node_options(kvs: &Kvs, s3: &S3Options, staging_dir: PathBuf) -> RepositoryOptions {
     let kvs = kvs.clone();
     let reserve = move || kvs.node().map(|node| node.store().reserve_guard()).unwrap_or_default();
-    location.repository_with(s3, reserve, Some(staging_dir))
+    RepositoryOptions {
+        reserve: Arc::new(reserve),
+        staging_dir: Some(staging_dir),
+        ..RepositoryOptions::new(s3, ReserveGuard::default())
+    }
 }
 
 /// Returns the repository that `kvs` ships its logs to, if the schedule is continuous.
@@ -52,7 +51,7 @@ pub(super) fn destination(
     ] {
         ServeError::ensure(is_valid, "continuous", problem)?;
     }
-    let opened = open_repository(kvs, &location, &s3, schedule.staging_dir.clone());
+    let opened = location.repository_with(node_options(kvs, &s3, schedule.staging_dir.clone()));
     opened.map(Some).map_err(|failure| ServeError::BackupDestination(Box::new(failure)))
 }
 

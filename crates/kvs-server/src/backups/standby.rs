@@ -3,14 +3,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kvs::Kvs;
-use kvs::archive::shipping::StandbyConfig;
+use kvs::archive::shipping::{Repository, StandbyConfig};
+use kvs::{Kvs, ReserveGuard};
 use kvs_frontend::ServeError;
 use kvs_frontend::message::one_line;
-use kvs_transfer::location::{Location, S3Options};
+use kvs_frontend::parse::secret::Secret;
+use kvs_transfer::location::{Location, RepositoryOptions, S3Credentials, S3Options, S3Overrides};
 use serde_json::{Value, json};
 
-use super::continuous::open_repository;
+use super::continuous::node_options;
 use super::schedule::{ScheduleError, parse_directory};
 
 /// The [continuous backup](crate::BackupSchedule::continuous) that a [standby](crate::Builder::standby) follows.
@@ -24,6 +25,8 @@ use super::schedule::{ScheduleError, parse_directory};
 ///     .delay(Duration::from_secs(3_600))
 ///     .cluster("1a2b3c4d5e6f")
 ///     .s3(S3Options { endpoint: Some("https://s3.example.com".into()), ..Default::default() })
+///     .s3_region("eu-west-1")
+///     .s3_credentials("reader", "secret", None)
 ///     .staging_dir("data/archives");
 /// assert_eq!(StandbyOptions::of("").err(), Some(ScheduleError::Destination));
 /// # Ok::<(), ScheduleError>(())
@@ -35,6 +38,7 @@ pub struct StandbyOptions {
     delay: Duration,
     cluster: Option<String>,
     s3: S3Options,
+    s3_overrides: S3Overrides,
     staging_dir: PathBuf,
 }
 
@@ -49,6 +53,7 @@ impl StandbyOptions {
             delay: Duration::ZERO,
             cluster: None,
             s3: S3Options::default(),
+            s3_overrides: S3Overrides::default(),
             staging_dir: "archives".into(),
         })
     }
@@ -68,6 +73,27 @@ impl StandbyOptions {
         Self { s3, ..self }
     }
 
+    /// Sets the region of an `s3://` location. The default is `AWS_REGION`, which this cluster's own backups use too.
+    pub fn s3_region(mut self, region: impl Into<String>) -> Self {
+        self.s3_overrides.region = Some(region.into());
+        self
+    }
+
+    /// Sets the credentials for an `s3://` location. None of those in the `AWS_*` variables is then used for it.
+    pub fn s3_credentials(
+        mut self,
+        access_key_id: &str,
+        secret_access_key: &str,
+        session_token: Option<&str>,
+    ) -> Self {
+        self.s3_overrides.credentials = Some(S3Credentials {
+            access_key_id: access_key_id.to_owned(),
+            secret_access_key: Secret::from(secret_access_key),
+            session_token: session_token.map(Secret::from),
+        });
+        self
+    }
+
     /// Sets the directory to which a base is downloaded. The default is `archives` in the working directory.
     pub fn staging_dir(self, dir: impl Into<PathBuf>) -> Self {
         Self { staging_dir: dir.into(), ..self }
@@ -76,17 +102,27 @@ impl StandbyOptions {
     /// Describes the options for the log.
     pub(crate) fn summary(&self) -> Value {
         let delay_ms = u64::try_from(self.delay.as_millis()).ok();
-        json!({ "of": self.location.to_string(), "delay_ms": delay_ms, "cluster": self.cluster })
+        json!({
+            "of": self.location.to_string(),
+            "delay_ms": delay_ms,
+            "cluster": self.cluster,
+            "s3_region": self.s3_overrides.region,
+            "has_own_credentials": self.s3_overrides.credentials.is_some(),
+        })
     }
 
     /// Checks the S3 settings and the presence of credentials, without sending a request.
     pub(crate) fn check_location(&self) -> Result<(), ServeError> {
-        self.location.check_settings(&self.s3).map_err(|it| ServeError::Standby(one_line(&it)))
+        self.open(RepositoryOptions::new(&self.s3, ReserveGuard::default())).map(drop)
     }
 
     pub(super) fn into_config(self, kvs: &Kvs) -> Result<StandbyConfig, ServeError> {
-        let repository = open_repository(kvs, &self.location, &self.s3, self.staging_dir)
-            .map_err(|it| ServeError::Standby(one_line(&it)))?;
+        let repository = self.open(node_options(kvs, &self.s3, self.staging_dir.clone()))?;
         Ok(StandbyConfig { repository, cluster: self.cluster, delay: self.delay })
+    }
+
+    fn open(&self, options: RepositoryOptions) -> Result<Repository, ServeError> {
+        let options = RepositoryOptions { s3_overrides: self.s3_overrides.clone(), ..options };
+        self.location.repository_with(options).map_err(|it| ServeError::Standby(one_line(&it)))
     }
 }

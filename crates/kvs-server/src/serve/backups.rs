@@ -6,7 +6,7 @@ use clap::Args;
 use clap::builder::BoolishValueParser;
 use kvs_frontend::parse::period::Period;
 use kvs_terminal::paths;
-use kvs_transfer::location::Location;
+use kvs_transfer::location::{Location, S3Options};
 
 use crate::backups::{BackupSchedule, ScheduleError, StandbyOptions};
 use crate::s3_flags::S3Args;
@@ -42,6 +42,13 @@ pub(crate) struct BackupOptions {
     /// ID of the cluster to follow, if --standby-of has the backups of several; `kvs dump list` shows the IDs
     #[arg(long, env = "KVS_STANDBY_CLUSTER", hide_env_values = true, value_name = "ID")]
     standby_cluster: Option<String>,
+    /// URL of the S3-compatible server of --standby-of. If it needs other credentials, set KVS_STANDBY_AWS_ACCESS_KEY_ID and
+    /// KVS_STANDBY_AWS_SECRET_ACCESS_KEY [default: --s3-endpoint]
+    #[arg(long, env = "KVS_STANDBY_S3_ENDPOINT", hide_env_values = true, value_name = "URL")]
+    standby_s3_endpoint: Option<String>,
+    /// Region of the bucket in --standby-of [default: AWS_REGION]
+    #[arg(long, env = "KVS_STANDBY_S3_REGION", hide_env_values = true, value_name = "REGION")]
+    standby_s3_region: Option<String>,
     #[command(flatten)]
     s3: S3Args,
 }
@@ -90,6 +97,11 @@ impl BackupOptions {
             if self.standby_delay.is_some() || self.standby_cluster.is_some() {
                 return Err("--standby-delay and --standby-cluster require --standby-of".to_owned());
             }
+            if self.standby_s3_endpoint.is_some() || self.standby_s3_region.is_some() {
+                return Err(
+                    "--standby-s3-endpoint and --standby-s3-region require --standby-of".to_owned()
+                );
+            }
             return Ok(None);
         };
         let location = expand(of).map_err(|problem| format!("--standby-of: {problem}"))?;
@@ -107,7 +119,33 @@ impl BackupOptions {
             }
             options = options.cluster(id);
         }
-        Ok(Some(options.s3(self.s3.options()).staging_dir(staging_dir)))
+        if let Some(region) = &self.standby_s3_region {
+            options = options.s3_region(region);
+        }
+        let shared = self.s3.options();
+        let s3 =
+            S3Options { endpoint: self.standby_s3_endpoint.clone().or(shared.endpoint), ..shared };
+        let options = with_own_credentials(options, |name| std::env::var(name).ok())?;
+        Ok(Some(options.s3(s3).staging_dir(staging_dir)))
+    }
+}
+
+/// Adds the standby's own S3 credentials, if the environment has any. They have no flags, which other users could see.
+fn with_own_credentials(
+    options: StandbyOptions,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<StandbyOptions, String> {
+    const ID: &str = "KVS_STANDBY_AWS_ACCESS_KEY_ID";
+    const SECRET: &str = "KVS_STANDBY_AWS_SECRET_ACCESS_KEY";
+    const TOKEN: &str = "KVS_STANDBY_AWS_SESSION_TOKEN";
+    match [ID, SECRET, TOKEN].map(|name| variable(name).filter(|value| !value.is_empty())) {
+        [None, None, None] => Ok(options),
+        [Some(id), Some(secret), token] => {
+            Ok(options.s3_credentials(&id, &secret, token.as_deref()))
+        }
+        _ => Err(format!(
+            "the standby's own S3 credentials are incomplete; set both {ID} and {SECRET}"
+        )),
     }
 }
 
@@ -168,6 +206,23 @@ mod tests {
     }
 
     #[test]
+    fn a_standby_has_a_whole_key_of_its_own_or_none() {
+        for (suffixes, expected) in [
+            (&[][..], Some(false)),
+            (&["_ID", "_KEY"], Some(true)),
+            (&["_ID", "_KEY", "_TOKEN"], Some(true)),
+            (&["_ID"], None),
+            (&["_TOKEN"], None),
+        ] {
+            let variable =
+                |name: &str| suffixes.iter().any(|it| name.ends_with(it)).then(|| "x".to_owned());
+            let options = with_own_credentials(StandbyOptions::of("s3://b").unwrap(), variable);
+            let has_own = options.ok().and_then(|it| it.summary()["has_own_credentials"].as_bool());
+            assert_eq!(has_own, expected, "{suffixes:?}");
+        }
+    }
+
+    #[test]
     fn invalid_schedules_are_refused() {
         for (flags, expected) in [
             ("--backup-every 1h", "require --backup-to"),
@@ -178,6 +233,7 @@ mod tests {
             ("--backup-continuous", "requires --backup-to"),
             ("--backup-to pipe:cat --backup-continuous", "not a command"),
             ("--standby-delay 1h", "require --standby-of"),
+            ("--standby-s3-region eu-west-1", "require --standby-of"),
             ("--standby-of pipe:cat", "must be a directory"),
             ("--standby-of d --standby-cluster kvs", "not a cluster's ID"),
             ("--backup-to=", "is not a directory"),

@@ -24,8 +24,10 @@ use kvs_macros::boxed;
 use tempfile::{NamedTempFile, TempPath};
 
 #[cfg(feature = "s3")]
-pub use repository::shipping_failure;
+pub use repository::{RepositoryOptions, shipping_failure};
 use s3::Bucket;
+#[cfg(feature = "s3")]
+pub use s3::{S3Credentials, S3Overrides};
 
 /// The target of the log lines of this module and its submodules.
 #[cfg(feature = "s3")]

@@ -215,13 +215,14 @@ apply {{ $name }}{{ include "kvs.rights" $user }}
 {{- with .Values.standby }}
   {{- $of := default "" .of }}
   {{- $isMounted := and $.Values.backup.claim (regexMatch "^/backups(/|$)" $of) }}
-  {{- if and (or $of .delay .cluster) (not (or $isMounted (hasPrefix "s3://" $of))) }}
+  {{- if and (or $of .delay .cluster .s3Endpoint .s3Region) (not (or $isMounted (hasPrefix "s3://" $of))) }}
     {{- fail "standby.of must be s3://BUCKET/PREFIX, or /backups together with backup.claim" }}
   {{- end }}
 {{- end }}
 {{- range list "node-name" "join" "bootstrap" "replace-by-name" "quorum" "advertise-addr" "rpc-addr" "resp-addr" "http-addr"
   "data-dir" "cluster-key-file" "password-file" "client-cert" "client-key" "tls-cert" "tls-key" "tls-ca" "backup-to"
-  "backup-every" "backup-keep" "backup-continuous" "standby-of" "standby-delay" "standby-cluster" "s3-endpoint" }}
+  "backup-every" "backup-keep" "backup-continuous" "standby-of" "standby-delay" "standby-cluster" "s3-endpoint"
+  "standby-s3-endpoint" "standby-s3-region" }}
   {{- if hasKey $.Values.settings . }}
     {{- fail (printf "remove settings.%s: the chart sets that flag; see values.yaml" .) }}
   {{- end }}

@@ -87,7 +87,7 @@ spec:
             {{- end }}
             {{- range $name, $value := .Values.standby }}
             {{- if $value }}
-            - {{ printf "--standby-%s=%s" $name $value | replace "$" "$$" | quote }}
+            - {{ printf "--standby-%s=%s" ($name | replace "s3Endpoint" "s3-endpoint" | replace "s3Region" "s3-region") $value | replace "$" "$$" | quote }}
             {{- end }}
             {{- end }}
             {{- with .Values.backup.s3Endpoint }}

@@ -15,12 +15,34 @@ use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::one_line;
 use tempfile::NamedTempFile;
 
-use super::{Bucket, Location, S3Options};
+use super::{Bucket, Location, S3Options, S3Overrides};
 use directory::Directory;
 use prefix::Prefix;
 
 /// Returns the current guard for a new file.
 type Reserve = Arc<dyn Fn() -> ReserveGuard + Send + Sync>;
+
+/// How to open the continuous backups at a location.
+pub struct RepositoryOptions {
+    pub s3: S3Options,
+    pub s3_overrides: S3Overrides,
+    /// Called for each new file, because a store's reserve grows with it.
+    pub reserve: Arc<dyn Fn() -> ReserveGuard + Send + Sync>,
+    /// Where fetched archives are kept. The default is the system's temporary directory.
+    pub staging_dir: Option<PathBuf>,
+}
+
+impl RepositoryOptions {
+    /// Returns the default options, with a fixed reserve.
+    pub fn new(s3: &S3Options, reserve: ReserveGuard) -> Self {
+        Self {
+            s3: s3.clone(),
+            s3_overrides: S3Overrides::default(),
+            reserve: Arc::new(move || reserve),
+            staging_dir: None,
+        }
+    }
+}
 
 impl Location {
     /// Returns the continuous backups in this directory, without accessing it. A directory that doesn't exist is empty
@@ -34,21 +56,19 @@ impl Location {
         reserve: ReserveGuard,
         staging_dir: Option<PathBuf>,
     ) -> Result<Repository> {
-        self.repository_with(s3, move || reserve, staging_dir)
+        self.repository_with(RepositoryOptions {
+            staging_dir,
+            ..RepositoryOptions::new(s3, reserve)
+        })
     }
 
-    /// Like [`repository`](Self::repository), but calls `reserve` for each file, because a store's reserve grows with it.
-    pub fn repository_with(
-        &self,
-        s3: &S3Options,
-        reserve: impl Fn() -> ReserveGuard + Send + Sync + 'static,
-        staging_dir: Option<PathBuf>,
-    ) -> Result<Repository> {
-        let reserve = Arc::new(reserve);
+    /// Like [`repository`](Self::repository), with all options.
+    pub fn repository_with(&self, options: RepositoryOptions) -> Result<Repository> {
+        let RepositoryOptions { s3, s3_overrides, reserve, staging_dir } = options;
         Ok(Repository::new(match self {
             Self::Path(root) => Arc::new(Directory::new(root.clone(), reserve)),
             Self::S3 { bucket, key } => {
-                let client = Bucket::open_for_segments(bucket, s3)?;
+                let client = Bucket::open_for_segments(bucket, &s3, &s3_overrides)?;
                 Arc::new(Prefix::new(client, bucket, key, reserve, staging_dir))
             }
             Self::Stdio => {

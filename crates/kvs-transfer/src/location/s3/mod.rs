@@ -2,7 +2,7 @@
 //!
 //! Archives are transferred in parts, so memory use and the length of a request don't depend on their size.
 //!
-//! - [`transport`]: retries. [`retries`]: the pauses between them. [`xml`]: errors and listings.
+//! - [`settings`]: flags and variables. [`transport`]: retries. [`retries`]: the pauses between them. [`xml`]: errors and listings.
 //! - [`segments`]: the objects of a continuous backup. [`checksums`]: uploads to buckets with Object Lock.
 
 mod checksums;
@@ -10,6 +10,7 @@ mod checksums;
 mod mock;
 mod retries;
 mod segments;
+mod settings;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -33,17 +34,16 @@ use kvs::env::blocking;
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::one_line;
 use kvs_macros::boxed;
-use object_store::ClientConfigKey::{NoSystemCertificates, ReadTimeout, Timeout};
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Setting};
+use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::client::HttpError;
 use object_store::path::Path as Key;
-use object_store::{
-    GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, RetryConfig,
-};
+use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
 use tokio::time::sleep;
 
 use super::{Entry, S3Options, until};
 use retries::Retries;
+pub use settings::{S3Credentials, S3Overrides};
+use settings::{configure, environment};
 use transport::Connector;
 
 /// The size of a part, unless an upload would then have more than [`PARTS_MAX`].
@@ -54,10 +54,6 @@ const PARTS_MAX: u64 = 10_000;
 const CONCURRENT_PARTS: usize = 2;
 /// The number of objects that are deleted at a time. At 50 ms each, the segments of a day take under a minute.
 const CONCURRENT_DELETES: usize = 32;
-/// How long the server may take to start a response, or pause within one, unless `AWS_TIMEOUT` is set.
-const SILENCE_MAX: &str = "30s";
-/// How long a response that keeps arriving may take. S3 sends whitespace for minutes while it completes an upload.
-const REQUEST_MAX: &str = "1h";
 /// How long aborting an upload may take after a stop. It delays a shutdown by at most this long.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -76,22 +72,29 @@ pub(super) struct Bucket {
 impl Bucket {
     /// Creates a client from the flags and the `AWS_*` environment variables. It sends no request.
     pub(super) fn open(bucket: &str, args: &S3Options) -> Result<Self> {
-        Self::with_variables(bucket, args, environment(), Retries::default())
+        Self::new(
+            bucket,
+            configure(args, &S3Overrides::default(), environment()),
+            Retries::default(),
+        )
     }
 
     /// Like [`open`](Self::open), with shorter pauses between retries.
-    pub(super) fn open_for_segments(bucket: &str, args: &S3Options) -> Result<Self> {
-        Self::with_variables(bucket, args, environment(), Retries::for_segments())
-    }
-
-    fn with_variables(
+    pub(super) fn open_for_segments(
         bucket: &str,
         args: &S3Options,
-        variables: Vec<(String, String)>,
+        overrides: &S3Overrides,
+    ) -> Result<Self> {
+        Self::new(bucket, configure(args, overrides, environment()), Retries::for_segments())
+    }
+
+    fn new(
+        bucket: &str,
+        settings: Result<AmazonS3Builder, String>,
         retries: Retries,
     ) -> Result<Self> {
         let refused = |problem| Failure::Refused(format!("cannot use s3://{bucket}: {problem}"));
-        let builder = configure(args, variables).map_err(refused)?;
+        let builder = settings.map_err(refused)?;
         // The library builds its HTTP client with the process-wide provider, and accepts no other. This
         // fails if one is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
@@ -243,78 +246,6 @@ impl Bucket {
         }
         result
     }
-}
-
-fn environment() -> Vec<(String, String)> {
-    std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect()
-}
-
-/// Applies the environment `variables` and then the flags. An error never quotes a value.
-fn configure(
-    args: &S3Options,
-    variables: Vec<(String, String)>,
-) -> Result<AmazonS3Builder, String> {
-    let mut builder = AmazonS3Builder::new()
-        .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
-        .with_config(Setting::Client(ReadTimeout), SILENCE_MAX)
-        .with_config(Setting::Client(Timeout), REQUEST_MAX)
-        // Not every server has bulk deletes.
-        .with_config(Setting::DisableBulkDelete, "true");
-    for (name, value) in variables {
-        if name.starts_with("AWS_")
-            && !value.is_empty()
-            && let Ok(setting) = name.to_ascii_lowercase().parse::<Setting>()
-        {
-            // The library panics on values that don't fit in a header or a host name.
-            let is_valid = |c: char| match setting {
-                Setting::Region | Setting::DefaultRegion => {
-                    c.is_ascii_alphanumeric() || "-_.".contains(c)
-                }
-                _ => !c.is_control(),
-            };
-            if !value.chars().all(is_valid) {
-                return Err(format!("{name} contains an invalid character, such as a line break"));
-            }
-            let setting = match setting {
-                Setting::Client(Timeout) => Setting::Client(ReadTimeout),
-                setting => setting,
-            };
-            builder = builder.with_config(setting, value);
-        }
-    }
-    let is_set = |setting| builder.get_config_value(&setting).is_some();
-    // Without one of these, the library would ask a metadata service.
-    let has_key = is_set(Setting::AccessKeyId) && is_set(Setting::SecretAccessKey);
-    let has_web_identity = is_set(Setting::WebIdentityTokenFile) && is_set(Setting::RoleArn);
-    if !has_key && !has_web_identity && !args.instance_credentials {
-        return Err(
-            "there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use \
-                    --s3-instance-credentials for the role of this machine"
-                .to_owned(),
-        );
-    }
-    let endpoint = args.endpoint.clone();
-    let endpoint = endpoint.or_else(|| builder.get_config_value(&Setting::S3Endpoint));
-    let Some(endpoint) = endpoint.or_else(|| builder.get_config_value(&Setting::Endpoint)) else {
-        return Ok(builder);
-    };
-    let url = reqwest::Url::parse(&endpoint).ok().filter(|url| {
-        matches!(url.scheme(), "http" | "https")
-            && !url.as_str().contains(['@', '?', '#'])
-            && url.as_str().parse::<http::Uri>().is_ok()
-    });
-    let url = url.ok_or(
-        "the endpoint (--s3-endpoint or AWS_ENDPOINT_URL) must have the form http://HOST:PORT or https://HOST:PORT",
-    )?;
-    let is_plain_http = url.scheme() == "http";
-    if is_plain_http && has_key {
-        // No request uses TLS then, so the machine needs no CA certificates.
-        builder = builder.with_config(Setting::Client(NoSystemCertificates), "true");
-    }
-    let builder = builder.with_allow_http(is_plain_http);
-    Ok(builder.with_config(Setting::S3Endpoint, url.as_str().trim_end_matches('/')))
 }
 
 /// Sends these parts of a file.

@@ -4,6 +4,7 @@ use std::future::pending;
 use std::net::SocketAddr;
 
 use futures_util::future::join_all;
+use object_store::aws::AmazonS3ConfigKey as Setting;
 use tempfile::NamedTempFile;
 use tokio::net::TcpSocket;
 
@@ -28,7 +29,7 @@ fn client(server: SocketAddr, timeout: &str, window: Duration) -> Bucket {
     let args = S3Options { endpoint: Some(format!("http://{server}")), ..S3Options::default() };
     let variables = owned(&[KEYS[0], KEYS[1], ("AWS_TIMEOUT", timeout)]);
     let retries = Retries::new(Duration::from_micros(100), window);
-    Bucket::with_variables("bucket", &args, variables, retries).unwrap()
+    Bucket::new("bucket", configure(&args, &S3Overrides::default(), variables), retries).unwrap()
 }
 
 fn patient(server: &Mock) -> Bucket {
@@ -319,7 +320,8 @@ fn owned(variables: &[(&str, &str)]) -> Vec<(String, String)> {
 /// Returns the endpoint that the settings select. No client is built.
 fn endpoint(flag: Option<&str>, variables: &[(&str, &str)]) -> Result<Option<String>, String> {
     let args = S3Options { endpoint: flag.map(str::to_owned), ..S3Options::default() };
-    Ok(configure(&args, owned(variables))?.get_config_value(&Setting::S3Endpoint))
+    Ok(configure(&args, &S3Overrides::default(), owned(variables))?
+        .get_config_value(&Setting::S3Endpoint))
 }
 
 #[test]
@@ -336,6 +338,31 @@ fn the_flag_overrides_the_variable() {
     assert_eq!(endpoint(None, &variables).unwrap().unwrap(), "http://127.0.0.1:1");
     let flag = "https://127.0.0.1:2";
     assert_eq!(endpoint(Some(flag), &variables).unwrap().unwrap(), flag);
+}
+
+#[test]
+fn own_credentials_are_not_mixed_with_the_shared_ones() {
+    let shared = [KEYS[0], KEYS[1], ("AWS_SESSION_TOKEN", "token"), ("AWS_REGION", "eu-west-1")];
+    let settings = |overrides: &S3Overrides| {
+        let builder = configure(&S3Options::default(), overrides, owned(&shared))?;
+        let names =
+            [Setting::AccessKeyId, Setting::SecretAccessKey, Setting::Token, Setting::Region];
+        Ok::<_, String>(names.map(|it| builder.get_config_value(&it).unwrap_or_default()))
+    };
+    let mut own = S3Overrides { region: Some("us-east-2".to_owned()), credentials: None };
+    assert_eq!(settings(&own).unwrap(), ["id", "hunter2", "token", "us-east-2"]);
+    let key = |token: Option<&str>| S3Credentials {
+        access_key_id: "reader".to_owned(),
+        secret_access_key: "hunter3".into(),
+        session_token: token.map(Into::into),
+    };
+    (own.region, own.credentials) = (None, Some(key(None)));
+    assert_eq!(settings(&own).unwrap(), ["reader", "hunter3", "", "eu-west-1"]);
+    own.credentials = Some(key(Some("own")));
+    assert_eq!(settings(&own).unwrap(), ["reader", "hunter3", "own", "eu-west-1"]);
+    assert!(!format!("{own:?}").contains("hunter3"));
+    own.credentials = Some(key(Some("own\r")));
+    assert!(settings(&own).unwrap_err().starts_with("the session token contains"));
 }
 
 #[test]
