@@ -7,7 +7,7 @@ pub use crate::file::chunks::run_of_partition;
 pub use crate::file::command::directory_event;
 pub use crate::file::rows::file_key;
 pub use crate::file::runs::{RunRef, RunState};
-pub use crate::records::ESSENTIAL_PARTITION;
+pub use crate::records::{CHUNKS_PREFIX, ESSENTIAL_PARTITION, is_chunk};
 pub use crate::shards::Shards;
 
 /// The job id of a live import's calls, in `CallOptions::restore`. The checkpoints fence an importer, so all share this id.

@@ -7,6 +7,14 @@ use crate::key::Key;
 /// must bound its size.
 pub const ESSENTIAL_PARTITION: &[u8] = b"\xffkvs/scripts";
 
+/// The partition prefix of file chunks. A ring has no row kinds, so only this prefix separates them from records.
+pub const CHUNKS_PREFIX: &[u8] = b"\xffkvs/chunk/";
+
+/// Returns whether a row of a ring is a chunk. A chunk always has a clustering key, so a record may have any name.
+pub fn is_chunk(key: &Key) -> bool {
+    key.partition().starts_with(CHUNKS_PREFIX) && !key.clustering().is_empty()
+}
+
 /// A record, or another row of a record's partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordRow {

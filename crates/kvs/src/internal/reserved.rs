@@ -7,7 +7,7 @@ use kvs_core::Key;
 pub const USERS: &[u8] = b"\xFF\xFFkvsdb\x0F";
 
 /// The partition prefix of file chunks. A ring has no row kinds, so only this prefix separates them from records.
-pub const CHUNKS_PREFIX: &[u8] = b"\xffkvs/chunk/";
+pub const CHUNKS_PREFIX: &[u8] = kvs_core::internal::CHUNKS_PREFIX;
 
 /// The partition in which Redis servers store their scripts. [`Kvs::keys`](crate::Kvs::keys) doesn't list them.
 pub const SCRIPTS_PARTITION: &[u8] = kvs_core::internal::ESSENTIAL_PARTITION;
