@@ -32,6 +32,8 @@ pub enum Safeguard {
     HeldEntries,
     /// After a loss, a bucket without a head is in doubt too.
     LostHeads,
+    /// A record that changes while it is being copied for the backup stays dirty.
+    DirtyKeys,
     /// While the ring ships its logs, a node writes only once its time is confirmed.
     ConfirmedStamps,
 }

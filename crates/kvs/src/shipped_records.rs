@@ -1,19 +1,26 @@
 //! Ships the chunks of files with the logs.
 //!
-//! Chunks are records, and records have no log. So while a ring ships its logs, each write of chunks is also copied into the log of
-//! its bucket. A backup that lags then still gets the chunks of deleted files, within the same disk budget as all other entries.
+//! Chunks are records, and records have no log. The ring copies other records into its logs in the background, but a file must
+//! never be shipped without its chunks. So while a ring ships its logs, each write of chunks is at once copied into the log of its
+//! bucket. A backup that lags then still gets the chunks of deleted files, within the same disk budget as all other entries.
 //!
 //! The copy comes second. So if a snapshot includes the entry, it has the chunks too.
+
+use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::{Batch, CallOptions, Database, Dba, Key, Page, Result, Scan};
 use kvs_rng::coordinator::Ring;
 use kvs_rng::log::Logs;
+pub(crate) use kvs_rng::log::shipping::for_each_record;
 
 use crate::chunks::PREFIX;
 
 /// The partition of the entries that mark the start of a flush. No record is stored for them.
 pub(crate) const FLUSHES: &[u8] = b"\xffkvs/flushes";
+
+/// How long a replacing restore waits for the copies of the records that it is about to replace.
+const COPIES_WAIT: Duration = Duration::from_secs(2);
 
 /// The records of a ring.
 pub(crate) struct ShippedRecords {
@@ -29,6 +36,10 @@ pub(crate) async fn mark_flush(
 ) -> Result<()> {
     if !logs.is_shipping() {
         return Ok(());
+    }
+    // Only a restore deletes records. The time before its marker must have all of them.
+    if options.restore.is_some() {
+        logs.await_record_copies(COPIES_WAIT).await;
     }
     let marker = Batch::new().put([], Vec::from_iter(database.map(Database::number)));
     logs.ship_records(FLUSHES, &marker.making_room(), options.restore).await

@@ -35,7 +35,7 @@ pub enum RowKind {
     Replica = 6,
     /// A digest of a part of a bucket, for anti-entropy.
     Digest = 7,
-    /// A hinted write for a node that is down.
+    /// A hinted write for a node that is down, or the key of a record that a continuous backup still lacks.
     Hint = 8,
 }
 

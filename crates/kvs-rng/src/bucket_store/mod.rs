@@ -1,5 +1,6 @@
 //! The interface through which a node manages its two kinds of storage, records and entities.
 
+mod dirty_records;
 mod freeze;
 mod removal;
 
@@ -17,6 +18,7 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 
+pub(crate) use dirty_records::{COPY_BUCKETS_MAX, Cursor, DirtyRecords, RecordSink, RecordState};
 pub(crate) use freeze::WriteFreeze;
 pub(crate) use removal::{Removal, delete_page};
 

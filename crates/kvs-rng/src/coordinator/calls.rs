@@ -15,7 +15,7 @@ use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;
-use crate::replica::{Agreement, Found, Item, Leaves, Part, Stay};
+use crate::replica::{Agreement, Dirtied, Found, Item, Leaves, Part, Stay};
 use crate::version::Versions;
 
 /// An item's size in a message, excluding its key and versions.
@@ -39,15 +39,7 @@ impl Coordinator {
         let Ok(answer) = timeout_at(until, call).await else {
             return Err(Failure::Lost("no response in time".to_owned()));
         };
-        match message::decode(&answer?)? {
-            Response::Done(done) => Ok(done),
-            Response::Layout { mine } => Err(Failure::Layout { mine }),
-            Response::Refused(refusal) => {
-                let reason = message::shortened(&refusal.reason);
-                Err(Failure::Refused(message::Refusal { reason, ..refusal }))
-            }
-            Response::Short(short) => Err(Failure::Short(short)),
-        }
+        read_response(&answer?)
     }
 
     /// Reads the versions of `key` from `node`.
@@ -259,7 +251,8 @@ impl Coordinator {
     ) -> Result<Vec<Item>, Failure> {
         if node == self.id() {
             let stay = self.stay(bucket, since).await?;
-            return Ok(self.replica().store_under(stay, bucket, items.to_vec()).await?.more);
+            let stored = self.replica().store_under(stay, bucket, items.to_vec(), Dirtied::All);
+            return Ok(stored.await?.more);
         }
         let mut more = Vec::new();
         for chunk in chunks(items, bytes_max) {
@@ -287,6 +280,19 @@ impl Coordinator {
             Agreement::Same => Ok(stay),
             Agreement::Outdated | Agreement::Behind => Err(Failure::Layout { mine }),
         }
+    }
+}
+
+/// Decodes a response.
+pub(super) fn read_response<T: DeserializeOwned>(response: &[u8]) -> Result<T, Failure> {
+    match message::decode(response)? {
+        Response::Done(done) => Ok(done),
+        Response::Layout { mine } => Err(Failure::Layout { mine }),
+        Response::Refused(refusal) => {
+            let reason = message::shortened(&refusal.reason);
+            Err(Failure::Refused(message::Refusal { reason, ..refusal }))
+        }
+        Response::Short(short) => Err(Failure::Short(short)),
     }
 }
 

@@ -11,7 +11,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::bucket_store::Cursor;
 use crate::bytes::Bytes;
+use crate::hash::Bucket;
 use crate::replica::{EncodedItem, Item, Write};
 use crate::version::{VersionVector, Versions};
 
@@ -35,6 +37,10 @@ pub const SUMS: u16 = 0x0208;
 pub const ROWS_BUT: u16 = 0x0209;
 /// Reads the keys of a bucket, without values.
 pub const KEYS: u16 = 0x020A;
+/// Reads the dirty keys of buckets. Sent only at feature level 5.
+pub(crate) const DIRTY: u16 = 0x020B;
+/// Reads all versions of many keys. Sent only at feature level 5.
+pub(crate) const READ_MANY: u16 = 0x020C;
 
 /// The size limit of a message with several keys, in bytes.
 pub const MESSAGE_BYTES: usize = 16 << 20;
@@ -253,6 +259,29 @@ pub(super) struct RowsButRequest {
     pub(super) known: Vec<u64>,
     pub(super) rows: u32,
     pub(super) bytes: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct DirtyRequest {
+    /// The sender's layout version. The replica leaves out the buckets that have changed since.
+    pub(super) layout: u64,
+    /// Each bucket with the number of its first wanted row.
+    pub(super) buckets: Vec<(Bucket, u64)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ReadManyRequest {
+    /// As in a [`DirtyRequest`].
+    pub(super) layout: u64,
+    pub(super) keys: Vec<KeyMessage>,
+    pub(super) bytes: u64,
+}
+
+/// Some dirty keys of one bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct DirtyResponse {
+    pub(super) keys: Vec<KeyMessage>,
+    pub(super) cursor: Cursor,
 }
 
 /// Items, and the key to resume after if there may be more.

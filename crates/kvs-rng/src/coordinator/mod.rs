@@ -46,6 +46,8 @@
 mod anti_entropy;
 mod bucket_store;
 mod calls;
+mod dirty_batch;
+mod dirty_keys;
 mod error;
 mod fan_out;
 mod gc;

@@ -13,7 +13,7 @@ use super::telemetry::Reason;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};
-use crate::replica::{Item, Part, ReplicaError};
+use crate::replica::{Dirtied, Item, Part, ReplicaError};
 
 /// Rows per page. Client requests wait while a page is read or stored.
 const PAGE_ROWS: usize = 250;
@@ -87,7 +87,27 @@ impl Page {
 impl Coordinator {
     /// Fetches and stores the rows of a bucket that `from` has and this node lacks. Fails if the bucket's version on
     /// either node differs from that in `layout`.
+    ///
+    /// A replica that lacks acknowledged writes also lacks their dirty keys, so it adopts those of `from`. The rows of a bucket that
+    /// it fills from scratch therefore needn't be shipped again.
     pub(super) async fn pull_bucket(
+        &self,
+        bucket: Bucket,
+        layout: &Layout,
+        from: NodeId,
+    ) -> Result<Pulled, ReadError> {
+        // A new replica counts from the joint stage on, in which it pulls again.
+        let adopts = layout.record_chain().is_some()
+            && layout.replicas(bucket).contains(&self.id())
+            && !self.replica().is_whole(bucket);
+        let mut pulled = self.pull_rows(bucket, layout, from).await?;
+        if adopts {
+            pulled.is_whole &= self.adopt_dirty(bucket, layout, from).await?;
+        }
+        Ok(pulled)
+    }
+
+    async fn pull_rows(
         &self,
         bucket: Bucket,
         layout: &Layout,
@@ -196,7 +216,9 @@ impl Coordinator {
         }
         let stay = self.stay(bucket, layout.records_since(bucket)).await?;
         let began = Instant::now();
-        let stored = self.replica().store_under(stay, bucket, items).await?;
+        let is_filling = self.replica().is_filling(bucket);
+        let dirtied = if is_filling { Dirtied::Nothing } else { Dirtied::Changed };
+        let stored = self.replica().store_under(stay, bucket, items, dirtied).await?;
         if reason != Reason::Recovery && !is_joint {
             self.inner.throttle.back_off(began.elapsed()).await;
         }

@@ -17,7 +17,7 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::replica::Item;
-use crate::version::{Resolved, Resolver};
+use crate::version::Resolver;
 
 /// The row and byte limits of each replica's page.
 const PAGE_ROWS: usize = 1_000;
@@ -169,10 +169,7 @@ impl Coordinator {
 fn resolve(merged: &Merged, resolver: &dyn Resolver, now_ms: u64) -> Vec<RecordRow> {
     let records = merged.rows.iter().filter_map(|(key, versions)| {
         let resolved = resolver.resolve(key, versions.siblings(), now_ms);
-        let expires_at_ms = match &resolved {
-            Resolved::Sibling(sibling) => sibling.expires_at_ms,
-            _ => None,
-        };
+        let expires_at_ms = resolved.expires_at_ms();
         Some(RecordRow { key: key.clone(), value: resolved.into_value()?, expires_at_ms })
     });
     records.collect()

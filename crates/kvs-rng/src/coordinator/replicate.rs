@@ -66,6 +66,9 @@ impl Coordinator {
             }
             current.push(Item { key: key.clone(), versions });
         }
+        // The ring may have begun to ship its records since this replica stored the writes.
+        let keys = Vec::from_iter(items.iter().map(|item| item.key.clone()));
+        self.replica().add_dirty(bucket, keys, Some(Instant::now())).await.ok()?;
         Some((layout, current))
     }
 

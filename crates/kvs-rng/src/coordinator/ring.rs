@@ -21,7 +21,7 @@ use crate::version::{CausalToken, Read, Resolver};
 #[derive(Clone)]
 pub struct Ring {
     coordinator: Coordinator,
-    resolver: Arc<dyn Resolver>,
+    pub(super) resolver: Arc<dyn Resolver>,
 }
 
 impl Ring {

@@ -13,10 +13,10 @@ use super::anti_entropy::BUCKETS_MAX;
 use super::calls::item_len;
 use super::error::RingError;
 use super::message::{
-    self, BucketRequest, BucketsRequest, Flagged, ItemMessage, ItemsResponse, KeyMessage,
-    KeysRequest, MESSAGE_BYTES, MessageError, PageRequest, ReadRequest, Refusal, Response,
-    RowsButRequest, RowsButResponse, ScanRequest, StoreRequest, StoreResponse, WriteRequest,
-    read_items,
+    self, BucketRequest, BucketsRequest, DirtyRequest, Flagged, ItemMessage, ItemsResponse,
+    KeyMessage, KeysRequest, MESSAGE_BYTES, MessageError, PageRequest, ReadManyRequest,
+    ReadRequest, Refusal, Response, RowsButRequest, RowsButResponse, ScanRequest, StoreRequest,
+    StoreResponse, WriteRequest, read_items,
 };
 use super::write::check;
 use super::{Coordinator, LAYOUT_TRIES, STALLED, later};
@@ -25,7 +25,7 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::replica::{
-    Agreement, Condition, Found, Item, PAGE_BYTES_MAX, Part, ReplicaError, Stay, Write,
+    Agreement, Condition, Dirtied, Found, Item, PAGE_BYTES_MAX, Part, ReplicaError, Stay, Write,
 };
 
 /// A request could not be decoded, or its response could not be encoded. Not retryable.
@@ -68,8 +68,15 @@ type Served = Result<Vec<u8>, Failure>;
 
 /// The methods that other replicas use for repair. A stale data directory rejects them, because it may contain rows
 /// that have since been deleted and garbage-collected.
-const REPAIR_METHODS: [u16; 5] =
-    [message::PAGE, message::DIGESTS, message::SUMS, message::ROWS_BUT, message::KEYS];
+const REPAIR_METHODS: [u16; 7] = [
+    message::PAGE,
+    message::DIGESTS,
+    message::SUMS,
+    message::ROWS_BUT,
+    message::KEYS,
+    message::DIRTY,
+    message::READ_MANY,
+];
 
 /// A request that carries the sender's bucket version.
 trait UnderLayout: DeserializeOwned {
@@ -104,6 +111,9 @@ under_layout! {
     BucketRequest: |this, layout| layout.records_since(Bucket(this.bucket));
     BucketsRequest: |_this, layout| layout.version();
     RowsButRequest: |this, layout| layout.records_since(Bucket(this.bucket));
+    // These accept a newer layout, and check each bucket.
+    DirtyRequest: |this, layout| layout.version().min(this.layout);
+    ReadManyRequest: |this, layout| layout.version().min(this.layout);
 }
 
 impl Coordinator {
@@ -156,6 +166,8 @@ impl Coordinator {
             message::SUMS => self.handle_sums(from, message::decode(body)?).await,
             message::ROWS_BUT => self.handle_rows_but(from, message::decode(body)?).await,
             message::KEYS => self.handle_keys(from, message::decode(body)?).await,
+            message::DIRTY => self.handle_dirty(from, message::decode(body)?).await,
+            message::READ_MANY => self.handle_read_many(from, message::decode(body)?).await,
             method => Err(Failure::Invalid(HandleError::Method { method })),
         }
     }
@@ -247,7 +259,7 @@ impl Coordinator {
             return Err(MessageError::new("an item belongs to another bucket").into());
         }
         self.check_holds(&layout, bucket)?;
-        let stored = self.replica().store_under(stay, bucket, items).await?;
+        let stored = self.replica().store_under(stay, bucket, items, Dirtied::All).await?;
         done(store_response(&stored.more))
     }
 
@@ -290,6 +302,16 @@ impl Coordinator {
         let is_whole = self.is_whole(&layout, bucket);
         let found = self.replica().keys(bucket, &request.prefix.0, after.as_ref(), rows).await?;
         done(Flagged { held: items_response(&found), is_whole })
+    }
+
+    async fn handle_dirty(&self, from: NodeId, request: DirtyRequest) -> Served {
+        let layout = self.agree(from, &request).await?;
+        done(self.read_dirty(&layout, request).await?)
+    }
+
+    async fn handle_read_many(&self, from: NodeId, request: ReadManyRequest) -> Served {
+        let layout = self.agree(from, &request).await?;
+        done(self.read_many(&layout, request).await?)
     }
 
     async fn handle_digests(&self, from: NodeId, request: BucketRequest) -> Served {

@@ -28,9 +28,9 @@ pub(super) fn value(mark: u64) -> [u8; 9] {
     value
 }
 
-/// Returns the range of all hints.
+/// Returns the range of all hints. The highest id belongs to no node, and the replica keeps its dirty keys under it.
 pub(super) fn everything() -> Range {
-    below(vec![KIND])
+    (Bound::Included(vec![KIND]), Bound::Excluded(prefix(NodeId::from_bytes([u8::MAX; 16]))))
 }
 
 /// Returns the range of a node's hints.

@@ -91,7 +91,11 @@ impl Layout {
         if of != self.version {
             return Err(LayoutError::Outdated { of });
         }
-        let next = Self { version: self.version + 1, level, ..self.clone() };
+        let mut next = Self { version: self.version + 1, level, ..self.clone() };
+        if next.record_chain() != self.record_chain() {
+            // No write quorum may mix replicas that track dirty keys with replicas that don't.
+            next.stopped = next.version;
+        }
         next.check()?;
         Ok(next)
     }

@@ -45,6 +45,13 @@ impl Layout {
         Needed::of(self.replica_sets(bucket), |set| set.left(set.quorum.r))
     }
 
+    /// Requires enough replicas to overlap every write quorum: N − W + 1, or all that there are.
+    pub(crate) fn needed_to_find_writes(&self, bucket: Bucket) -> Needed<'_> {
+        Needed::of(self.replica_sets(bucket), |set| {
+            (usize::from(set.quorum.n.saturating_sub(set.quorum.w)) + 1).min(set.nodes.len())
+        })
+    }
+
     /// Returns the quorum of a bucket's entity log: a majority of its replicas.
     pub(crate) fn majority(&self, bucket: Bucket) -> Needed<'_> {
         Needed::of(self.replica_sets(bucket), |set| set.nodes.len() / 2 + 1)

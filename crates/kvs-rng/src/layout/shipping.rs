@@ -36,6 +36,11 @@ impl Layout {
         self.is_standby() && self.shipping.is_on
     }
 
+    /// Returns the chain if the ring ships its records too, which needs feature level 5.
+    pub fn record_chain(&self) -> Option<u64> {
+        (self.shipping.is_on && self.level >= Level::V5).then_some(self.shipping.chain)
+    }
+
     /// Returns the next layout version, in which `next` replaces the state `expected`.
     pub(crate) fn with_shipping(
         &self,

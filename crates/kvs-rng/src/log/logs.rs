@@ -13,7 +13,7 @@ use super::counters::LogCounters;
 use super::driver::Driver;
 use super::entities::Entities;
 use super::ownership::{Owners, Regions};
-use super::shipping::{SHIP, SHIP_BULK};
+use super::shipping::{RecordCopier, SHIP, SHIP_BULK};
 use crate::identity::{Incarnation, NodeId};
 use crate::peers::{Layouts, Peers};
 
@@ -53,6 +53,7 @@ pub struct Logs {
     pub(super) driver: Arc<Driver>,
     pub(super) regions: Arc<Regions>,
     pub(super) entities: Entities,
+    pub(super) copier: Arc<RecordCopier>,
 }
 
 /// A node's identity and data state at startup.
@@ -117,7 +118,7 @@ impl Logs {
         driver.purge();
         driver.announce_space();
         let entities = Entities::new(driver.clone());
-        Ok(Self { driver, regions: Arc::default(), entities })
+        Ok(Self { driver, regions: Arc::default(), entities, copier: Arc::default() })
     }
 
     /// Limits the snapshots for new replicas to `bytes` per second; 0 means unlimited.

@@ -91,6 +91,7 @@ impl LayoutManager {
         let entering = self.entering.lock().await;
         if let Some(layout) = self.current() {
             self.prepare(None, &layout).await?;
+            self.replica.dirty_keys().follow(&layout);
         }
         drop(entering);
         Ok(())
@@ -145,6 +146,8 @@ impl LayoutManager {
             self.restricted.store(newest.states().restricted(), Ordering::Release);
             *entered = Some(newest.clone());
         }
+        // A reader that misses dropped keys must already see the layout that explains it.
+        self.replica.dirty_keys().follow(&newest);
         self.version.update(|version| *version = Some(newest.version()));
         drop(change);
         for duration in self.joint.lock().update(&newest) {
@@ -171,6 +174,7 @@ impl LayoutManager {
         before: Option<&Layout>,
         next: &Layout,
     ) -> Result<(), BucketStoreError> {
+        self.replica.dirty_keys().load(next).await?;
         if !next.has_moved() {
             return Ok(());
         }

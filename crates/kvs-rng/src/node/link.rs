@@ -124,6 +124,7 @@ impl Peers for Replicas {
         };
         let channel = match method {
             message::PAGE | message::DIGESTS | message::SUMS | message::ROWS_BUT => Channel::Bulk,
+            message::DIRTY | message::READ_MANY => Channel::Bulk,
             crate::log::shipping::SHIP_BULK => Channel::Bulk,
             _ => Channel::Control,
         };

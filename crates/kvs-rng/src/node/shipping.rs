@@ -36,6 +36,16 @@ impl Node {
         Ok(())
     }
 
+    /// Returns the number of this node's records that wait for a copy in the logs. A record counts once for each change.
+    pub fn dirty_keys(&self) -> u64 {
+        self.replica.dirty_keys().count()
+    }
+
+    /// Sets the number of [dirty keys](Self::dirty_keys) beyond which this node gives them up, which ends the chain.
+    pub fn limit_dirty_keys(&self, limit: u64) {
+        self.replica.dirty_keys().set_limit(limit);
+    }
+
     /// Waits until the live members enforce this node's state, and have finished the writes that they accepted before.
     #[boxed]
     pub async fn await_shipping_state(&self) -> Result<(), ProposeError> {

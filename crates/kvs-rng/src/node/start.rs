@@ -272,11 +272,14 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         incarnations,
         ring_clock.clone(),
     );
+    let ring = Ring::new(coordinator.clone(), config.resolver.clone());
     background.extend([
         coordinator.replaying(),
         coordinator.comparing(),
         coordinator.receiving(),
         logs.spread_owners(),
+        logs.copying_records(Arc::new(ring.clone())),
+        Background::run(replica.dirty_keys().clone().clean_up()),
         Background::run(events),
         Background::run(disk.clone().watch_stalls()),
         Background::run(disk.clone().maintain()),
@@ -362,7 +365,6 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     clocks.start(&layout).await;
     background.push(Background::run(clocks.clone().run()));
 
-    let ring = Ring::new(coordinator, config.resolver);
     let health = Health {
         former_cluster,
         disk: disk.clone(),

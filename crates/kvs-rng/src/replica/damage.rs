@@ -10,6 +10,7 @@ use kvs_core::internal::disk::Spans;
 use kvs_core::scan::half_open;
 use kvs_core::{Range, Result};
 
+use super::dirty::DirtyKeys;
 use super::handle::Replica;
 use super::rows;
 use crate::hash::Bucket;
@@ -31,6 +32,7 @@ impl Replica {
     /// Returns whether this node's copy of a bucket is known to be damaged.
     pub(crate) fn is_damaged(&self, bucket: Bucket) -> bool {
         self.inner().store.disk().is_damaged_in(|| Self::stored_ranges(bucket))
+            || self.inner().dirty.is_damaged(bucket)
     }
 
     /// Returns the number of [resets](Self::reset). A pull from another replica proves nothing if it has overlapped with one.
@@ -46,6 +48,16 @@ impl Replica {
         let (inner, disk) = (self.inner(), self.inner().store.disk());
         let digests = Spans::from_iter(buckets.iter().map(|it| rows::leaves_range(*it)));
         let (all_lost, mut lost) = (disk.damage().lost, Spans::default());
+        for bucket in buckets {
+            lost.extend(all_lost.within(&DirtyKeys::stored_range(*bucket)).iter());
+        }
+        // The recovery adopts the dirty keys of other replicas. Those may have none for a write that only this one acknowledged.
+        if let Some(chain) = layout.record_chain()
+            && !lost.is_empty()
+            && buckets.iter().any(|bucket| layout.replica_sets(*bucket).0.quorum.w == 1)
+        {
+            inner.dirty.give_up(chain, "some are lost").await?;
+        }
         for bucket in buckets {
             lost.extend(all_lost.within(&rows::bucket_range(*bucket, None)).iter());
         }

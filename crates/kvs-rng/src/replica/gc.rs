@@ -14,6 +14,7 @@ use metrics::{Counter, counter};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::{Instant, sleep};
 
+use super::dirty::Dirtied;
 use super::error::ReplicaError;
 use super::handle::{Inner, Replica};
 use super::item::Item;
@@ -251,7 +252,7 @@ impl Inner {
                 change.is_changed = change.item.versions.is_empty();
             }
             let removed = changes.changes.iter().filter(|change| change.is_changed).count();
-            self.commit(locked, &changes.changes).await?;
+            self.commit(locked, &changes.changes, Dirtied::Nothing).await?;
             self.collected.removed.increment(removed as u64);
             Ok(())
         })

@@ -11,6 +11,7 @@ use kvs_macros::SendSync;
 
 use super::buckets::Buckets;
 use super::clock_warnings::ClockWarnings;
+use super::dirty::DirtyKeys;
 use super::dots::Dots;
 use super::error::ReplicaError;
 use super::fence::Fence;
@@ -55,6 +56,9 @@ pub(super) struct Inner {
     pub(super) collected: Collected,
     pub(super) ended: Ended,
     pub(super) removal: Removal,
+    pub(super) dirty: Arc<DirtyKeys>,
+    /// Whether the node has replaced one with a lost disk during this run.
+    pub(super) is_replacement: AtomicBool,
 }
 
 impl Replica {
@@ -88,6 +92,8 @@ impl Replica {
         let (raw, buckets) = (store.raw(), Buckets::new());
         let (freeze, last_writes) = (WriteFreeze::default(), LastWrites::default());
         let (failing, clock_warnings) = (AtomicBool::default(), ClockWarnings::default());
+        // Each run starts with a higher counter.
+        let dirty = Arc::new(DirtyKeys::new(store, node, dots.given()));
         let inner = Inner {
             node,
             clock,
@@ -106,6 +112,8 @@ impl Replica {
             collected: Collected::default(),
             ended: Ended::default(),
             removal: Removal::default(),
+            dirty,
+            is_replacement: AtomicBool::default(),
         };
         Ok(Self { inner: Arc::new(inner) })
     }
@@ -195,6 +203,7 @@ impl Replica {
     /// [all buckets are repaired](Self::recovered_all). The marker is synced. Call this before the node counts towards
     /// any quorum.
     pub async fn begin_with_nothing(&self) -> Result<(), DbaError> {
+        self.inner.is_replacement.store(true, Ordering::Relaxed);
         self.inner.start.begin_with_nothing().await
     }
 

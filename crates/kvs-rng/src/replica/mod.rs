@@ -32,6 +32,8 @@
 //! | `Digest`, bucket, leaf (one byte) | version `0x01`, sum (`u64`, big-endian) |
 //! | `Meta` `replica/counter` | version `0x01`, end of the last reserved block (`u64`) |
 //! | `Meta` `replica/running` | version `0x01`, flags, boot id; present while the node runs |
+//! | `Hint`, 16 bytes `0xFF`, bucket, number (`u64`) | version `0x01`, a key that a continuous backup still lacks (`dirty`) |
+//! | `Meta` `replica/given-up` | version `0x01`, the last chain of that backup whose dirty keys were given up (`u64`) |
 //!
 //! A row and its leaf change in one atomic write, so they disagree only after silent disk corruption.
 //! [`Replica::rehash`] detects that.
@@ -89,6 +91,7 @@ mod bulk_load;
 mod clock_warnings;
 mod damage;
 mod digest_diff;
+mod dirty;
 mod dots;
 mod error;
 mod fence;
@@ -109,6 +112,7 @@ mod tests;
 mod write;
 
 pub use digest_diff::{Found, Part};
+pub(crate) use dirty::{Dirtied, DirtyKeys, DirtyPage};
 pub use dots::DOTS_RESERVED;
 pub use error::ReplicaError;
 pub use fence::{Agreement, Fence, Stay};

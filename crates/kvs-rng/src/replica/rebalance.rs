@@ -129,6 +129,12 @@ impl Replica {
     pub fn is_joining(&self, bucket: Bucket) -> bool {
         self.inner().joining.is_on(bucket)
     }
+
+    /// Returns whether this node is pulling all of a bucket, because the bucket is new here or the disk is.
+    pub(crate) fn is_filling(&self, bucket: Bucket) -> bool {
+        self.is_joining(bucket)
+            || self.inner().is_replacement.load(Ordering::Relaxed) && !self.is_whole(bucket)
+    }
 }
 
 fn key() -> Vec<u8> {

@@ -6,6 +6,7 @@ use kvs_core::Key;
 use kvs_core::env::uncancelled;
 
 use super::buckets::Locked;
+use super::dirty::Dirtied;
 use super::error::ReplicaError;
 use super::handle::{Inner, Replica};
 use super::item::Item;
@@ -74,7 +75,7 @@ impl Inner {
             settled.push(change.item.clone());
         }
         if changes.changes.iter().any(|change| change.is_changed) {
-            self.commit(locked, &changes.changes).await?;
+            self.commit(locked, &changes.changes, Dirtied::Changed).await?;
         }
         Ok(settled)
     }

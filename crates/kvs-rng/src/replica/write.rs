@@ -13,6 +13,7 @@ use kvs_core::{DbaError, Key, Order, Outcome, RowKind};
 use tokio::time::Instant;
 
 use super::buckets::Locked;
+use super::dirty::Dirtied;
 use super::error::ReplicaError;
 use super::handle::{Inner, Replica};
 use super::item::{Item, Write};
@@ -100,7 +101,7 @@ impl Replica {
         bucket: Bucket,
         items: Vec<Item>,
     ) -> Result<Stored, ReplicaError> {
-        self.store_under((), bucket, items).await
+        self.store_under((), bucket, items, Dirtied::All).await
     }
 
     /// Like [`store_and_tell`](Self::store_and_tell), and keeps the guard `held` until the write completes, even if the
@@ -110,6 +111,7 @@ impl Replica {
         held: impl Send + 'static,
         bucket: Bucket,
         items: Vec<Item>,
+        dirtied: Dirtied,
     ) -> Result<Stored, ReplicaError> {
         for item in &items {
             item.key.check()?;
@@ -118,7 +120,7 @@ impl Replica {
         let locked = inner.buckets.lock(bucket).await;
         uncancelled(async move {
             let _held = held;
-            let stored = inner.clone().store(locked, items).await?;
+            let stored = inner.clone().store(locked, items, dirtied).await?;
             inner.synced().await?;
             Ok(stored)
         })
@@ -249,7 +251,7 @@ impl Inner {
                 }
             }
         }
-        self.commit(locked, &changes).await?;
+        self.commit(locked, &changes, Dirtied::Changed).await?;
         Ok(changes.into_iter().map(|change| change.item).collect())
     }
 
@@ -257,6 +259,7 @@ impl Inner {
         self: Arc<Self>,
         locked: Locked,
         items: Vec<Item>,
+        dirtied: Dirtied,
     ) -> Result<Stored, ReplicaError> {
         self.start.check_open()?;
         let bucket = locked.bucket();
@@ -285,10 +288,11 @@ impl Inner {
             }
         }
         let is_changed = changes.changes.iter().any(|change| change.is_changed);
-        if is_changed && self.is_bulk(&changes) {
+        let dirtied = if self.dirty.is_on() { dirtied } else { Dirtied::Nothing };
+        if is_changed && dirtied == Dirtied::Nothing && self.is_bulk(&changes) {
             self.load(locked, &changes).await?;
-        } else if is_changed {
-            self.commit(locked, &changes.changes).await?;
+        } else if is_changed || dirtied == Dirtied::All {
+            self.commit(locked, &changes.changes, dirtied).await?;
         }
         let more = changes.changes.into_iter().filter(|change| change.has_more);
         Ok(Stored { is_changed, more: more.map(|change| change.item).collect() })
@@ -347,22 +351,32 @@ impl Inner {
         Ok(synced?)
     }
 
-    /// Writes the changed rows and their leaves. It doesn't sync, so that the bucket's lock isn't held while waiting
-    /// for the disk.
+    /// Writes the changed rows with their leaves and dirty keys. It doesn't sync, so that the bucket's lock isn't held
+    /// while waiting for the disk.
     pub(super) async fn commit(
         &self,
         mut locked: Locked,
         changes: &[Change],
+        dirtied: Dirtied,
     ) -> Result<(), ReplicaError> {
         let bucket = locked.bucket();
         let mut leaves = locked.take_leaves(&self.raw).await?;
-        let (writes, sums) = {
+        let (mut writes, sums) = {
             let changes = changes.iter().filter(|change| change.is_changed);
             let sums = new_sums(|leaf| leaves.sum(leaf), changes.clone());
             (write_set(bucket, changes, &sums), sums)
         };
+        let dirty_end = {
+            let dirty = changes.iter().filter(|change| dirtied.includes(change.is_changed));
+            self.dirty.stage(bucket, dirty.map(|change| &change.item.key), &mut writes)
+        };
         let written = self.raw.write_unsynced(writes).await;
         self.log_write_result(&written);
+        if let Some(end) = dirty_end
+            && !written.as_ref().is_err_and(|error| error.outcome() == Outcome::NotApplied)
+        {
+            self.dirty.publish(bucket, end, Some(Instant::now()));
+        }
         match &written {
             Ok(()) => sums.iter().for_each(|(leaf, sum)| leaves.set(*leaf, *sum)),
             Err(error) if error.outcome() == Outcome::NotApplied => {}

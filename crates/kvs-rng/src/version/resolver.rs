@@ -44,6 +44,14 @@ impl<'a> Resolved<'a> {
         }
     }
 
+    /// Returns the value's expiry time. A merged value has none.
+    pub(crate) fn expires_at_ms(&self) -> Option<u64> {
+        match self {
+            Self::Sibling(sibling) => sibling.expires_at_ms,
+            Self::Absent | Self::Merged(_) => None,
+        }
+    }
+
     /// Returns the value, and copies it if it is a sibling's.
     pub fn into_value(self) -> Option<Vec<u8>> {
         match self {

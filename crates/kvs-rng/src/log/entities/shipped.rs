@@ -11,9 +11,10 @@ use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Outcome, Result};
 use super::commit::commit;
 use super::{Entities, unpack};
 use crate::hash::Bucket;
+use crate::log::bucket::BucketLog;
 use crate::log::disk::format;
 use crate::log::disk::writes::Writes;
-use crate::log::entry::Payload;
+use crate::log::entry::{Epoch, Payload};
 use crate::log::error;
 use crate::log::shipping::{Applied, Step};
 
@@ -35,6 +36,20 @@ impl Entities {
         let priority = if copy.makes_room() { Priority::Vital } else { Priority::Data };
         self.driver.admit(&bucket, copy.size(), priority).await?;
         self.append(&bucket, epoch, copy, options.restore, until).await
+    }
+
+    /// Commits a copy of records that were read in `epoch`, or fails if that has ended. `job` is the ring's current one.
+    pub(crate) async fn append_states(
+        &self,
+        bucket: &Arc<BucketLog>,
+        epoch: Epoch,
+        copy: Writes,
+        job: Option<u64>,
+    ) -> Result<()> {
+        let until = self.until(&CallOptions::default())?;
+        self.driver.participation.clock.pass(until).await?;
+        self.driver.admit(bucket, copy.size(), copy.priority()).await?;
+        self.append(bucket, epoch, copy, job, until).await
     }
 
     /// Commits the rows of `step` together with its position, unless the bucket has reached that. Returns the bucket's position.

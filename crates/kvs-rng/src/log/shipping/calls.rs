@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::entries::{Applied, Step};
 use super::message::{Refusal, Request, SHIP, WHAT};
+use super::round::RoundError;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::disk::format;
@@ -62,6 +63,38 @@ impl Logs {
             self.exchange_stamps().await;
         }
         Ok(())
+    }
+
+    /// Has the dirty records copied into the logs, and waits for that for at most a second.
+    ///
+    /// Returns a time such that each write to a record that was acknowledged before it has a committed copy, which the next round
+    /// of this node includes. That is the start of this call, unless the copies lag. Returns `None` if too few replicas can tell, or
+    /// if the ring ships no records.
+    ///
+    /// # Errors
+    /// [`RoundError::Gap`] if a node has given up dirty keys of the current chain.
+    #[boxed]
+    pub async fn copy_records(&self) -> Result<Option<u64>, RoundError> {
+        let clock = &self.driver.env.clock;
+        let began_ms = clock.is_confirmed().then(|| clock.now_ms());
+        let lag_ms = self.record_lag_ms().await?;
+        Ok(began_ms.zip(lag_ms).map(|(began_ms, lag_ms)| began_ms.saturating_sub(lag_ms)))
+    }
+
+    /// Waits until the writes to records that are acknowledged now have copies, or until about `limit` has passed.
+    #[boxed]
+    pub async fn await_record_copies(&self, limit: Duration) {
+        let began = Instant::now();
+        while self.driver.layouts.current().is_some_and(|it| it.record_chain().is_some()) {
+            let waited = began.elapsed();
+            let Ok(lag_ms) = self.record_lag_ms().await else { return };
+            if lag_ms.is_some_and(|it| Duration::from_millis(it) <= waited)
+                || began.elapsed() >= limit
+            {
+                return;
+            }
+            sleep(PAUSE).await;
+        }
     }
 
     /// Applies `step` to a bucket of a standby, unless the bucket has reached its position. Returns the bucket's position.

@@ -1,5 +1,7 @@
 //! Markers, which tell a backup when the ring's data is only partly restored or flushed.
 
+use std::time::Duration;
+
 use kvs_core::{Batch, Result};
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +13,9 @@ use crate::log::disk::writes::Writes;
 /// The partition of the markers. No record is stored for them.
 const PARTITION: &[u8] = b"\xffkvs/markers";
 const WHAT: &str = "marker of a restore or a flush";
+/// How long a marker waits for the copies of earlier writes to records. The end of a restore may have many.
+const COPIES_WAIT: Duration = Duration::from_secs(2);
+const RESTORED_COPIES_WAIT: Duration = Duration::from_secs(8);
 
 /// A step of a replacing restore or of a flush.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +52,13 @@ impl Marker {
     pub async fn ship(&self, logs: &Logs, job: Option<u64>) -> Result<()> {
         if !logs.is_shipping() || !logs.driver.layouts.has_level(Level::V5) {
             return Ok(());
+        }
+        match self {
+            Self::Restored => logs.await_record_copies(RESTORED_COPIES_WAIT).await,
+            Self::Restoring(_) | Self::Flush { is_done: true, .. } => {
+                logs.await_record_copies(COPIES_WAIT).await;
+            }
+            Self::Flush { .. } => {}
         }
         let row = Batch::new().put([], format::encode(WHAT, self)?).making_room();
         logs.ship_records(PARTITION, &row, job).await

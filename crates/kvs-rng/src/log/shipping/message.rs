@@ -1,8 +1,11 @@
 //! The messages of log shipping. Requests and replies carry their sender's latest stamp.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::entries::{Offset, Offsets, ShippedEntry, Step};
+use crate::bucket_store::Cursor;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::disk::writes::Writes;
@@ -31,15 +34,33 @@ pub(super) enum Request {
     Append { restore: Option<u64>, copy: Writes },
     /// To an owner on a standby. Reply: `Result<Applied, Refusal>`.
     Apply { writer: u64, bucket: Bucket, step: Step },
+    /// To an owner, at feature level 5: copies the dirty records of these buckets soon. Reply: each bucket's likely owner, if any.
+    CopyRecords { buckets: Vec<Bucket> },
+    /// To a replica, at feature level 5: the copies of these dirty keys are committed. Reply: `()`.
+    ClearDirty { cursors: Vec<Cursor> },
+    /// At feature level 5: waits briefly for the copies of the member's dirty keys. `layout` is the sender's version. Reply: a
+    /// [`Backlog`].
+    Drain { chain: u64, layout: u64 },
 }
 
 impl Request {
     pub(super) fn method(&self) -> u16 {
         match self {
             Self::Stamp | Self::Release { .. } | Self::Ends { .. } => SHIP,
+            Self::CopyRecords { .. } | Self::ClearDirty { .. } | Self::Drain { .. } => SHIP,
             Self::Fetch { .. } | Self::Append { .. } | Self::Apply { .. } => SHIP_BULK,
         }
     }
+}
+
+/// A member's report on its dirty keys.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Backlog {
+    /// For each bucket, how many milliseconds before the request its oldest key became dirty, or 0 if none did. The buckets in which
+    /// the member can't tell are left out.
+    Ages(BTreeMap<Bucket, u64>),
+    /// The member has dropped keys that the chain needs.
+    GivenUp,
 }
 
 /// The end of one replica's log.

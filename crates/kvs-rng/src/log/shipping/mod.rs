@@ -6,16 +6,22 @@
 //! - `round`: one node collects the committed entries up to a time.
 //! - `serve`: the other nodes reply to it.
 //! - `calls`: requests to all members, and to a bucket's owner.
-//! - `entries` and `message`: the formats.
+//! - `record_copier`: copies changed records into the logs. `record_lag`: finds how far that has got.
+//! - `entries`, `record_copy` and `message`: the formats.
 
 mod calls;
 mod entries;
 mod marker;
 mod message;
+mod record_copier;
+mod record_copy;
+mod record_lag;
 mod round;
 mod serve;
 
 pub use entries::{Applied, Offset, Offsets, Run, ShippedEntry, Step};
 pub use marker::Marker;
 pub(crate) use message::{SHIP, SHIP_BULK};
+pub(crate) use record_copier::RecordCopier;
+pub use record_copy::for_each_record;
 pub use round::{Round, RoundError};

@@ -55,6 +55,14 @@ impl Logs {
                 let applied = self.entities.apply(*bucket, step, &options).await;
                 format::encode(WHAT, &driver.owner_reply(Some(*bucket), applied))
             }
+            Request::CopyRecords { buckets } => format::encode(WHAT, &self.queue_copies(buckets)),
+            Request::ClearDirty { cursors } => {
+                self.dirty_records()?.clear(cursors).await;
+                format::encode(WHAT, &())
+            }
+            Request::Drain { chain, layout } => {
+                format::encode(WHAT, &self.drain_dirty(*chain, *layout).await?)
+            }
         }
     }
 }

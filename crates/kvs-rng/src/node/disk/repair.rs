@@ -23,7 +23,7 @@ use crate::layout::Layout;
 use crate::log::Logs;
 use crate::node::Node;
 use crate::peers::Layouts;
-use crate::replica::{Condition, Replica};
+use crate::replica::{Condition, DirtyKeys, Replica};
 
 /// How often the node checks for damage, and how often a repair that has to wait asks again.
 const PERIOD: Duration = Duration::from_millis(250);
@@ -69,6 +69,9 @@ pub(super) async fn drop_unneeded(
         let records = Replica::stored_ranges(bucket);
         if layout.is_holder(bucket, me) {
             records.iter().chain(&Logs::stored_ranges(bucket)).for_each(|it| unneeded.remove(it));
+            if layout.record_chain().is_some() {
+                unneeded.remove(&DirtyKeys::stored_range(bucket));
+            }
         } else if records.iter().any(|range| unneeded.overlaps(range)) {
             // Digests must not outlive their rows.
             unneeded.extend(records);
