@@ -14,6 +14,7 @@ mod read_only;
 mod rebalance;
 mod rolling_restart;
 mod seeds;
+mod shipped_records;
 mod snapshots;
 mod stale_directory;
 mod support;

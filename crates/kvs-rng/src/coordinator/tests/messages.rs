@@ -10,7 +10,8 @@ use crate::replica::{Item, Write};
 use crate::tests::block_on;
 use crate::tests::peer::FakePeer;
 
-const METHODS: [u16; 10] = [WRITE, STORE, READ, SCAN, PAGE, DIGESTS, PROBE, SUMS, ROWS_BUT, KEYS];
+const METHODS: [u16; 12] =
+    [WRITE, STORE, READ, SCAN, PAGE, DIGESTS, PROBE, SUMS, ROWS_BUT, KEYS, DIRTY, READ_MANY];
 
 /// Returns one valid request of each kind.
 fn requests(layout: &Layout) -> Vec<(u16, Vec<u8>)> {
@@ -52,6 +53,8 @@ fn requests(layout: &Layout) -> Vec<(u16, Vec<u8>)> {
         after: Some((&item.key).into()),
         rows: 1,
     };
+    let dirty = DirtyRequest { layout: version, buckets: vec![(Bucket(bucket), 0)] };
+    let read_many = ReadManyRequest { layout: version, keys: vec![(&item.key).into()], bytes: 1 };
     vec![
         (WRITE, encode(&write).unwrap()),
         (STORE, encode(&StoreRequest { layout: version, bucket, items }).unwrap()),
@@ -63,6 +66,8 @@ fn requests(layout: &Layout) -> Vec<(u16, Vec<u8>)> {
         (SUMS, encode(&BucketsRequest { layout: version, buckets: vec![bucket] }).unwrap()),
         (ROWS_BUT, encode(&rows_but).unwrap()),
         (KEYS, encode(&keys).unwrap()),
+        (DIRTY, encode(&dirty).unwrap()),
+        (READ_MANY, encode(&read_many).unwrap()),
     ]
 }
 

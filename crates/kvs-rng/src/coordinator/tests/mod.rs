@@ -1,6 +1,7 @@
 //! An in-process cluster, with links that can be cut, delayed or made to lose responses.
 
 mod conformance;
+mod dirty_keys;
 mod fsync;
 mod histories;
 mod layouts;
