@@ -1,13 +1,18 @@
 //! Where an archive is stored: a file, a pipe, or an object in S3-compatible storage.
 //!
 //! Writing and verifying an archive need a seekable file. So an archive for a pipe or for S3 is completed in a local
-//! file and then [stored](Location::store), and one that comes from there is first [fetched](Location::fetch).
+//! file and then [sent](Location::send), and one that comes from there is first [fetched](Location::fetch).
 //!
 //! - [`local`]: files and pipes. `s3`: object storage. [`name`]: the names of scheduled backups.
-//! - `repository`: the storage of a continuous backup.
+//! - [`pins`]: archives that retention must keep. [`listing`]: a warning about the newest archive.
+//! - `repository`: the storage of a continuous backup. `encryption`: keys and the age format. `payload`: the bytes to store.
 
+pub mod listing;
 pub mod local;
+mod encryption;
 pub mod name;
+mod payload;
+pub mod pins;
 #[cfg(feature = "s3")]
 mod repository;
 #[cfg_attr(not(feature = "s3"), path = "s3_disabled.rs")]
@@ -23,6 +28,8 @@ use kvs_frontend::error::{Failure, Result};
 use kvs_macros::boxed;
 use tempfile::{NamedTempFile, TempPath};
 
+pub use encryption::KeyFile;
+pub use payload::Payload;
 #[cfg(feature = "s3")]
 pub use repository::{RepositoryOptions, shipping_failure};
 use s3::Bucket;
@@ -93,6 +100,17 @@ impl LocalArchive {
 
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// If the archive is encrypted, replaces it with a decrypted temporary file, which leaves the disk space that `reserve` guards.
+    pub async fn decrypt(self, keys: Option<&KeyFile>, reserve: impl Future<Output = ReserveGuard>) -> Result<Self> {
+        let encrypted = encryption::open_if_encrypted(&self.path).await;
+        let Some(encrypted) = encrypted.map_err(self.location.failed("read"))? else { return Ok(self) };
+        let (file, archive) = Self::temporary(&self.location)?;
+        let output = reserve.await.guard(file);
+        let decrypted = encryption::decrypt_to_file(keys.cloned(), encrypted, output).await;
+        decrypted.map_err(self.location.failed("decrypt"))?;
+        Ok(archive)
     }
 
     /// Converts an error, so that a refusal names the archive's location instead of a temporary file.
@@ -207,8 +225,7 @@ impl Location {
         }
     }
 
-    /// Copies the local file `archive` to this location, and gives up when `stop` completes. A file or an object
-    /// appears only once it is complete. A file leaves the disk space that `reserve` guards.
+    /// [Sends](Self::send) the local file `archive` as it is.
     pub async fn store(
         &self,
         archive: &Path,
@@ -216,11 +233,22 @@ impl Location {
         reserve: ReserveGuard,
         stop: impl Future<Output = ()>,
     ) -> Result {
+        let archive = Payload::open(archive, None).await.map_err(self.failed("write"))?;
+        self.send(archive, s3, reserve, stop).await
+    }
+
+    /// Copies `archive` to this location, and gives up when `stop` completes. A file or an object appears only once it is
+    /// complete. A file leaves the disk space that `reserve` guards.
+    pub async fn send(
+        &self,
+        archive: Payload,
+        s3: &S3Options,
+        reserve: ReserveGuard,
+        stop: impl Future<Output = ()>,
+    ) -> Result {
         let stored = match self {
-            Self::Path(path) => {
-                until(stop, local::write(archive.into(), Some(path.clone()), reserve)).await
-            }
-            Self::Stdio => until(stop, local::write(archive.into(), None, reserve)).await,
+            Self::Path(path) => until(stop, local::write(archive, Some(path.clone()), reserve)).await,
+            Self::Stdio => until(stop, local::write(archive, None, reserve)).await,
             Self::S3 { bucket, key } => Bucket::open(bucket, s3)?.upload(archive, key, stop).await,
         };
         stored.map_err(self.failed("write"))
