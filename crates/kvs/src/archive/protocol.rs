@@ -95,7 +95,7 @@ fn no_cluster() -> DbaError {
 #[cfg(feature = "cluster")]
 mod node {
     use kvs_consistency::Entities;
-    use kvs_core::codec::Bytes;
+    use kvs_core::codec::{Bytes, Raw};
     use kvs_core::{
         Batch, CallOptions, Database, DbaError, Key, Outcome, RecordPlace, Result, Value,
     };
@@ -107,6 +107,7 @@ mod node {
     use super::{KeyPage, RecordKey, Request, no_cluster};
     use crate::error::Error;
     use crate::flush::Extent;
+    use crate::internal::BACKUP_STATE;
     use crate::kvs::Kvs;
 
     #[doc(hidden)]
@@ -143,6 +144,28 @@ mod node {
             Marker::Restoring(keys).ship(node.logs(), Some(id)).await
         }
 
+        /// Makes a scheduled backup due after the restore `id`, by adding `restored_ms` to the schedule's state. No other write can
+        /// interfere. A partial restore doesn't count, because each restored key would cost a backup.
+        async fn schedule_backup(&self, node: &Node, id: u64) -> Result<()> {
+            let current =
+                || node.layout()?.saver().filter(|it| [id, !id].contains(&it.id)).cloned();
+            // A member that was absent may not know the restore yet.
+            if current().is_none() {
+                node.catch_up_layout().await;
+            }
+            let Some(restore) = current().filter(|it| it.is_full_restore()) else { return Ok(()) };
+            if !node.logs().is_used(BACKUP_STATE).await? {
+                return Ok(());
+            }
+            let entities = self.restoring(restore.id).entities().all_databases();
+            let register = entities.register::<Raw>(BACKUP_STATE);
+            let state = register.get().await?.and_then(|it| serde_json::from_slice(&it.0).ok());
+            let Some(serde_json::Value::Object(mut state)) = state else { return Ok(()) };
+            state.insert("restored_ms".to_owned(), self.now_ms().into());
+            register.set(&Raw(serde_json::to_vec(&state).unwrap_or_default())).await?;
+            Ok(())
+        }
+
         pub(super) async fn serve(&self, request: Request) -> Result<Vec<u8>> {
             let node = self.node().ok_or_else(no_cluster)?;
             match request {
@@ -176,6 +199,7 @@ mod node {
                     // No write may use the settings from before the restore.
                     self.refresh_redis_ports().await;
                     crate::internal::states::apply_stored(self).await?;
+                    Box::pin(self.schedule_backup(node, id)).await?;
                     node.finish_restore(id).await.map_err(of_layout)?;
                 }
                 Request::Interrupt { id } => node.interrupt_restore(id).await.map_err(of_layout)?,
