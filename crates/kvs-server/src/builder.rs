@@ -229,14 +229,16 @@ impl Server {
         self.http.as_ref().map(kvs_http::Listening::address)
     }
 
-    /// Closes the ports, stops a running backup, and waits up to ten seconds for the requests in progress.
+    /// Closes the ports, stops a running backup, and waits up to ten seconds for the requests in progress. A continuous backup then
+    /// gets another ten seconds to ship the last writes.
     ///
     /// The store stays open. Call [`Kvs::shutdown`] afterwards to stop a cluster node.
-    pub async fn stop(self) {
+    pub async fn stop(mut self) {
         tokio::join!(
             OptionFuture::from(self.redis.map(kvs_redis::Listening::stop)),
             OptionFuture::from(self.http.map(kvs_http::Listening::stop)),
-            self.scheduler.stop(),
+            self.scheduler.stop_backups(),
         );
+        self.scheduler.flush().await;
     }
 }

@@ -4,13 +4,16 @@
 //! of them. When a backup is due, that node claims it, writes the archive to a local file, verifies it, stores it, records it, and
 //! applies retention. It renews its claim during that work, and each renewal counts as a heartbeat of the job.
 //!
-//! - [`schedule`]: the settings. [`runner`]: claims and results. [`attempt`]: one archive. [`retention`]: which archives to delete.
+//! - [`schedule`]: the settings. [`runner`]: claims and results. [`attempt`]: one archive.
+//! - [`retention`]: which archives to delete. [`cleanup`]: deletes them. [`data_loss`]: protects the last archive before a loss.
 //! - [`command`]: a shell command as the destination.
 //! - [`continuous`]: when the [shipped logs](kvs::archive::shipping) need a base. [`standby`]: the settings of a standby.
 
 mod attempt;
+mod cleanup;
 mod command;
 mod continuous;
+mod data_loss;
 mod retention;
 mod runner;
 mod schedule;
@@ -45,12 +48,13 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) struct Scheduler {
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
+    shipper: Shipper,
     _shipping: Background,
 }
 
 impl Scheduler {
     /// Starts the tasks, and returns them with the handle through which the front ends read the state. Call it before clients can
-    /// write, because only an empty cluster can become a standby.
+    /// write: only an empty cluster can become a standby, and a primary that a standby has replaced must refuse writes.
     pub(crate) async fn start(
         kvs: &Kvs,
         schedule: Option<BackupSchedule>,
@@ -63,6 +67,7 @@ impl Scheduler {
         let standby = Standby::start(kvs, config).await;
         let standby = standby.map_err(|error| ServeError::Standby(one_line(&error)))?;
         let shipper = Shipper::new(kvs, repository);
+        shipper.check_promotion().await;
         let backups = Backups::new(kvs.clone(), schedule.as_ref().map(BackupSchedule::summary))
             .with_shipping(shipper.clone(), standby.clone());
         let (stop, stopping) = watch::channel(false);
@@ -74,16 +79,22 @@ impl Scheduler {
             }
             None => env::spawn(observe(backups.clone(), stopping)),
         };
+        let running = shipper.clone();
         let shipping = Background::run(async move {
-            tokio::join!(standby.run(), shipper.run());
+            tokio::join!(standby.run(), running.run());
         });
-        Ok((Self { stop, task, _shipping: shipping }, backups))
+        Ok((Self { stop, task, shipper, _shipping: shipping }, backups))
     }
 
-    /// Stops a running backup, and releases its claim for the node that takes over.
-    pub(crate) async fn stop(mut self) {
+    /// Stops a running backup, and releases its claim for the node that takes over. Log shipping continues.
+    pub(crate) async fn stop_backups(&mut self) {
         self.stop.send_replace(true);
         let _ = timeout(STOP_TIMEOUT, &mut self.task).await;
+    }
+
+    /// Waits for a limited time until all acknowledged writes are shipped, and then stops. Call it once clients can no longer write.
+    pub(crate) async fn flush(self) {
+        self.shipper.flush().await;
     }
 }
 
@@ -93,14 +104,14 @@ impl Drop for Scheduler {
     }
 }
 
-/// Runs a schedule, and watches for the events that make a backup due early.
+/// Runs a schedule, and watches whether the continuous backup needs a base or disk space.
 async fn run(runner: Runner, stop: watch::Receiver<bool>) {
     let chain = OptionFuture::from(runner.chain.as_ref().map(|it| it.watch(&runner.backups)));
     tokio::select! {
         biased;
         () = runner.job.run() => {}
         () = runner.run(stop) => {}
-        () = runner.backups.watch_restores() => {}
+        () = runner.watch_space() => {}
         Some(()) = chain => {}
     }
 }

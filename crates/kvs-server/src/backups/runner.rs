@@ -1,39 +1,39 @@
 //! Claims the backups that are due, and runs them.
 
+use std::io::{self, ErrorKind};
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use kvs::archive::shipping::Shipper;
 use kvs::cluster::ClusterId;
 use kvs::env::Env;
 use kvs::internal::jobs::{ScheduleJob, heartbeat};
-use kvs::{DbaError, Kvs, ReserveGuard};
-use kvs_frontend::error::Result;
+use kvs::{DbaError, Kvs};
 use kvs_frontend::message::one_line;
 use kvs_frontend::port::shutdown::stopped;
 use kvs_frontend::status::backups::{
-    BackupState, Backups, Claim, FailedBackup, GoodBackup, RunningBackup,
+    BackupNotice, BackupState, Backups, Claim, FailedBackup, GoodBackup, RunningBackup,
 };
 use kvs_transfer::location::name::BackupName;
-use kvs_transfer::location::{Location, shipping_failure};
+use kvs_transfer::location::until;
 use metrics::counter;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::attempt::{Attempt, Stored};
 use super::continuous::{Chain, lacks_snapshots};
-use super::retention;
-use super::schedule::{BackupSchedule, Destination};
+use super::data_loss::has_lost_data;
+use super::schedule::BackupSchedule;
 
 /// The log target, which operators' filters may name.
-const TARGET: &str = "kvs::serve::backups::runner";
+pub(super) const TARGET: &str = "kvs::serve::backups::runner";
 /// How often a running backup renews its claim.
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 /// A claim lapses after this long without a renewal or a heartbeat. Release 0.1.2 waits as long, but only for a renewal.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often recording a result is tried, a second apart. After that the claim lapses, and the backup is repeated.
 const RECORD_ATTEMPTS: u32 = 10;
-/// How long retention may take. The next backup deletes what is left.
-const RETENTION_TIMEOUT: Duration = Duration::from_secs(300);
 /// While the state is unreachable, a warning is logged at the fifth poll, and then once in this many polls.
 const POLLS_PER_WARNING: u64 = 600;
 /// After this many failed polls, another node gets the schedule, in case it can reach the state.
@@ -49,6 +49,26 @@ pub(super) struct Runner {
     pub(super) chain: Option<Chain>,
     /// This node's name.
     pub(super) node: String,
+}
+
+/// An attempt, and the events that it follows.
+struct Claimed {
+    attempt: Attempt,
+    is_requested: bool,
+    /// The restore that had no backup when it started.
+    restored_ms: Option<u64>,
+}
+
+/// The result of an attempt.
+enum Outcome {
+    /// `error` says why the archive has not become a base, if it should have.
+    Good {
+        good: GoodBackup,
+        pinned: Option<BackupNotice>,
+        error: Option<String>,
+    },
+    Skipped(BackupNotice),
+    Failed(String),
 }
 
 /// Why an attempt was stopped.
@@ -87,7 +107,7 @@ impl Runner {
                 self.job.hand_over();
             }
             match claimed {
-                Ok(Some(attempt)) => Box::pin(self.back_up(&attempt, &mut stop)).await,
+                Ok(Some(claimed)) => Box::pin(self.back_up(&claimed, &mut stop)).await,
                 Err(error) if errors % POLLS_PER_WARNING == 5 => {
                     tracing::warn!(target: TARGET, %error, "scheduled backups are waiting for the cluster");
                 }
@@ -103,7 +123,7 @@ impl Runner {
 
     /// Claims a backup if this node is the active one, a backup is due, and no live node is running it. `seen` is the claim that the
     /// previous call found.
-    async fn claim(&self, seen: &mut Option<Claim>) -> Result<Option<Attempt>, DbaError> {
+    async fn claim(&self, seen: &mut Option<Claim>) -> Result<Option<Claimed>, DbaError> {
         if self.backups.is_standby() {
             return Ok(None);
         }
@@ -117,21 +137,22 @@ impl Runner {
                 return None;
             }
             let now_ms = self.backups.now_ms();
-            let is_scheduled = now_ms >= self.backups.due_ms(state, self.schedule.every_ms, now_ms);
+            let is_scheduled = now_ms >= state.due_ms(self.schedule.every_ms, now_ms);
             if let Some(lapsed) = state.claim.take_if(|_| self.job.silence() >= CLAIM_TIMEOUT) {
                 self.delete_staged(lapsed.id);
                 let error = "the node stopped responding during the backup".to_owned();
-                state.record_failure(FailedBackup {
-                    node: lapsed.backup.node,
-                    at_ms: now_ms,
-                    error,
-                });
+                let RunningBackup { node, started_ms } = lapsed.backup;
+                state.record_failure(started_ms, FailedBackup { node, at_ms: now_ms, error });
             } else if state.claim.is_some() || !self.is_due(state, now_ms) {
                 return None;
             }
             let backup = RunningBackup { node: self.node.clone(), started_ms: now_ms };
-            state.claim = Some(Claim { id, renewals: 0, backup });
-            state.claim.clone().map(|claim| Attempt { claim, is_scheduled })
+            let claim = state.claim.insert(Claim { id, renewals: 0, backup }).clone();
+            Some(Claimed {
+                attempt: Attempt { claim, is_scheduled },
+                is_requested: state.is_requested(now_ms),
+                restored_ms: state.restored_ms,
+            })
         };
         self.backups.update(claim).await
     }
@@ -142,14 +163,14 @@ impl Runner {
         let due_ms = match &self.chain {
             Some(chain) if chain.is_awaited() => return false,
             Some(chain) if chain.wants_base(state) => state.earliest_ms(every_ms, now_ms),
-            _ => self.backups.due_ms(state, every_ms, now_ms),
+            _ => state.due_ms(every_ms, now_ms),
         };
-        now_ms >= due_ms
+        now_ms >= due_ms || state.is_requested(now_ms)
     }
 
     /// Runs a claimed backup, records its result, and applies retention.
-    async fn back_up(&self, attempt: &Attempt, stop: &mut watch::Receiver<bool>) {
-        let claim = &attempt.claim;
+    async fn back_up(&self, claimed: &Claimed, stop: &mut watch::Receiver<bool>) {
+        let claim = &claimed.attempt.claim;
         let Some(name) = self.name(claim.backup.started_ms) else { return };
         let mut interruption = None;
         let interrupted = async {
@@ -160,61 +181,104 @@ impl Runner {
                 () = self.renew(claim.id) => Interruption::TakenOver,
             });
         };
-        let stored = self.attempt(&name, attempt, interrupted).await;
-        let error = match (stored, interruption) {
-            (Ok(Stored { good, omission, base_error }), _) => {
-                tracing::info!(
-                    target: TARGET,
-                    archive = good.location,
-                    bytes = good.size,
-                    rows = good.rows,
-                    "backup stored"
-                );
-                let Some(omission) = omission else {
-                    let error = base_error
-                        .map(|it| format!("{} is only an ordinary archive: {it}", good.location));
-                    self.record(claim.id, Some(&good), error).await;
-                    return self.apply_retention(&name, stop).await;
-                };
-                // Retention would delete the archives that still have those keys, so this counts as a failure.
-                format!(
-                    "{} was stored without keys that can't be read: {omission}; delete them",
-                    good.location
-                )
-            }
+        let outcome = self.try_back_up(&name, claimed, interrupted).await;
+        let is_full = outcome.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull);
+        let outcome = match (outcome, interruption) {
+            (Ok(outcome), _) => outcome,
             (Err(_), Some(Interruption::Shutdown)) => return self.release(claim.id, |_| ()).await,
             (Err(_), Some(Interruption::TakenOver)) => {
                 tracing::warn!(target: TARGET, "backup stopped, because another node has taken it over");
                 return;
             }
-            (Err(_), Some(Interruption::Timeout)) => {
-                format!("the backup took longer than {}", self.schedule.timeout_name)
-            }
-            (Err(error), None) => one_line(&error),
+            (Err(_), Some(Interruption::Timeout)) => Outcome::Failed(format!(
+                "the backup took longer than {}",
+                self.schedule.timeout_name
+            )),
+            (Err(error), None) => Outcome::Failed(one_line(&error)),
         };
-        self.record(claim.id, None, Some(error)).await;
+        self.record(claimed, &outcome).await;
+        if is_full || matches!(outcome, Outcome::Good { .. }) {
+            tokio::select! {
+                biased;
+                () = stopped(stop) => {}
+                () = self.apply_retention(&name, is_full) => {}
+            }
+        }
     }
 
-    /// Records the result of the claim `id`, and releases it. A good archive that has not become a base also has an error.
-    async fn record(&self, id: u64, good: Option<&GoodBackup>, error: Option<String>) {
+    /// Stores an archive, unless `stop` completes first. The archive counts as good only if retention may safely follow it.
+    async fn try_back_up(
+        &self,
+        name: &BackupName,
+        claimed: &Claimed,
+        stop: impl Future<Output = ()>,
+    ) -> io::Result<Outcome> {
+        let mut stop = pin!(stop.fuse());
+        if !claimed.is_requested
+            && let Some(reason) = until(stop.as_mut(), Box::pin(self.reason_to_skip(name))).await?
+        {
+            return Ok(Outcome::Skipped(reason));
+        }
+        let Stored { good, omission, base_error } =
+            self.attempt(name, &claimed.attempt, stop.as_mut()).await?;
+        tracing::info!(
+            target: TARGET,
+            archive = good.location,
+            bytes = good.size,
+            rows = good.rows,
+            "backup stored"
+        );
+        if let Some(omission) = omission {
+            // Retention would delete the archives that still have those keys.
+            return Ok(Outcome::Failed(format!(
+                "{} was stored without keys that can't be read: {omission}; delete them",
+                good.location
+            )));
+        }
+        let previous = self.backups.last_seen().last_good.filter(|it| has_lost_data(it, &good));
+        let pinned = match previous {
+            Some(previous) => until(stop, Box::pin(self.pin_previous(&previous, &good))).await?,
+            None => None,
+        };
+        let error =
+            base_error.map(|it| format!("{} is only an ordinary archive: {it}", good.location));
+        Ok(Outcome::Good { good, pinned, error })
+    }
+
+    /// Records the result of an attempt, and releases its claim.
+    async fn record(&self, claimed: &Claimed, outcome: &Outcome) {
+        let (claim, at_ms) = (&claimed.attempt.claim, self.backups.now_ms());
+        let error = match outcome {
+            Outcome::Good { error, .. } => error.clone(),
+            Outcome::Skipped(_) => None,
+            Outcome::Failed(error) => Some(error.clone()),
+        };
         if let Some(error) = &error {
             tracing::error!(target: TARGET, %error, "backup failed; it will be retried");
             counter!("kvs_backup_failures_total").increment(1);
         }
-        let at_ms = self.backups.now_ms();
         let failure = error.map(|error| FailedBackup { node: self.node.clone(), at_ms, error });
         let record = |state: &mut BackupState| {
-            if let Some(good) = good {
-                state.record_good(good);
+            match outcome {
+                Outcome::Good { good, pinned, .. } => {
+                    state.record_good(good);
+                    state.pinned = pinned.clone().or(state.pinned.take());
+                }
+                Outcome::Skipped(reason) => state.skipped = Some(reason.clone()),
+                Outcome::Failed(_) => {}
+            }
+            // A restore that has finished since the claim still needs its backup.
+            if !matches!(outcome, Outcome::Failed(_)) && state.restored_ms == claimed.restored_ms {
+                state.restored_ms = None;
             }
             // A repeated call must not count the failure twice.
             if let Some(failure) = &failure
-                && state.claim_of(id).is_some()
+                && state.claim_of(claim.id).is_some()
             {
-                state.record_failure(failure.clone());
+                state.record_failure(claim.backup.started_ms, failure.clone());
             }
         };
-        self.release(id, record).await;
+        self.release(claim.id, record).await;
         // A failure may be local to this node. Taking turns also spreads the archives in local directories over several disks.
         if failure.is_some()
             || Duration::from_millis(self.schedule.every_ms) >= ScheduleJob::HAND_OVER_TIME
@@ -224,7 +288,7 @@ impl Runner {
     }
 
     /// Names the backup that starts at `started_ms`. Returns `None` if this node doesn't know its cluster yet.
-    fn name(&self, started_ms: u64) -> Option<BackupName> {
+    pub(super) fn name(&self, started_ms: u64) -> Option<BackupName> {
         if let Some(node) = self.kvs.node() {
             let layout = node.layout()?;
             return Some(BackupName::new(layout.name(), layout.cluster(), started_ms));
@@ -233,7 +297,7 @@ impl Runner {
         let id = u128::from(Env::system().random.next_u64()).to_le_bytes();
         let first = BackupName::new("embedded", ClusterId::from_bytes(id), started_ms);
         let last = self.backups.last_seen().last_good;
-        let last = last.and_then(|good| BackupName::parse(good.location.rsplit('/').next()?));
+        let last = last.and_then(|good| BackupName::parse(good.archive()));
         Some(BackupName { time: first.time, ..last.unwrap_or(first) })
     }
 
@@ -260,57 +324,6 @@ impl Runner {
         }
         tracing::warn!(target: TARGET, "cannot record the result of the backup; it will be repeated");
     }
-
-    /// Deletes the backups that `new` has made obsolete. A failure leaves `new` a good backup.
-    async fn apply_retention(&self, new: &BackupName, stop: &mut watch::Receiver<bool>) {
-        let Destination::Directory { location, keep } = &self.schedule.to else { return };
-        let deleted = tokio::select! {
-            biased;
-            () = stopped(stop) => return,
-            deleted = timeout(RETENTION_TIMEOUT, self.delete_obsolete(location, new, *keep)) => deleted,
-        };
-        let error = match deleted {
-            Ok(deleted) => deleted.err().map(|failure| one_line(&failure)),
-            Err(_elapsed) => Some(format!("{location} did not respond in time")),
-        };
-        if let Some(error) = &error {
-            tracing::error!(target: TARGET, %error, "cannot delete old backups; the next backup will try again");
-            counter!("kvs_backup_retention_failures_total").increment(1);
-        }
-        self.record_retention(error).await;
-    }
-
-    /// Records the error of a run of retention, or clears the previous one.
-    async fn record_retention(&self, error: Option<String>) {
-        let at_ms = self.backups.now_ms();
-        let failure = error.map(|error| FailedBackup { node: self.node.clone(), at_ms, error });
-        let recorded = self.backups.update(|state| state.retention_failure.clone_from(&failure));
-        if let Err(error) = recorded.await {
-            tracing::warn!(target: TARGET, %error, "cannot record the result of retention");
-        }
-    }
-
-    async fn delete_obsolete(&self, dir: &Location, new: &BackupName, keep: u32) -> Result {
-        let files = dir.list(&self.schedule.s3).await?;
-        let bases = match self.shipper() {
-            Some(shipper) => shipper.base_archives().await.map_err(shipping_failure)?,
-            None => Vec::new(),
-        };
-        let obsolete = retention::obsolete(
-            files.into_iter().map(|file| file.name),
-            &bases,
-            new,
-            (keep, self.schedule.every_ms),
-        );
-        dir.delete(obsolete, &self.schedule.s3).await?;
-        // Segments go with their bases even if the backup is no longer continuous.
-        let ring = self.kvs.node().and_then(|node| node.layout());
-        let Some(ring) = ring.filter(|it| it.shipping().chain > 0) else { return Ok(()) };
-        dir.repository(&self.schedule.s3, ReserveGuard::default(), None)?
-            .prune(&ring)
-            .await
-            .map_err(shipping_failure)
-    }
 }
 
 #[cfg(test)]
@@ -320,7 +333,8 @@ mod tests {
     fn embedded_runner(dir: &std::path::Path) -> Runner {
         let kvs = Kvs::memory();
         let schedule = BackupSchedule::to_command("cat").unwrap().staging_dir(dir);
-        let (job, backups) = (ScheduleJob::new(&kvs), Backups::new(kvs.clone(), None));
+        let (job, backups) =
+            (ScheduleJob::new(&kvs), Backups::new(kvs.clone(), Some(schedule.summary())));
         Runner { kvs, job, backups, schedule, chain: None, node: String::new() }
     }
 
@@ -346,10 +360,30 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (runner, mut seen) = (embedded_runner(dir.path()), None);
         let crashed = runner.claim(&mut seen).await.unwrap().unwrap();
-        let staged = runner.staging_path(crashed.claim.id);
+        let staged = runner.staging_path(crashed.attempt.claim.id);
         std::fs::write(&staged, "").unwrap();
         assert!(runner.claim(&mut seen).await.unwrap().is_none() && staged.exists());
         sleep(CLAIM_TIMEOUT).await;
         assert!(runner.claim(&mut seen).await.unwrap().is_some() && !staged.exists());
+    }
+
+    #[tokio::test]
+    async fn a_request_gets_a_backup_despite_the_backoff_and_another_clusters_archives() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("kvs-aaaaaaaaaaaa-20200101T000000Z.zip"), "").unwrap();
+        let schedule = BackupSchedule::to(dir.path()).unwrap().staging_dir(dir.path());
+        let runner = Runner { schedule, ..embedded_runner(dir.path()) };
+        let at_ms = runner.backups.now_ms() - 1;
+        let failure = FailedBackup { node: String::new(), at_ms, error: String::new() };
+        for _ in 0..10 {
+            runner.backups.update(|state| state.record_failure(0, failure.clone())).await.unwrap();
+        }
+        assert!(runner.claim(&mut None).await.unwrap().is_none());
+
+        let requested_ms = runner.backups.request().await.unwrap();
+        let claimed = runner.claim(&mut None).await.unwrap().unwrap();
+        let (_running, mut stop) = watch::channel(false);
+        Box::pin(runner.back_up(&claimed, &mut stop)).await;
+        assert!(runner.backups.last_seen().result_of(requested_ms).unwrap().is_ok());
     }
 }

@@ -155,6 +155,7 @@ async fn an_embedded_store_is_backed_up_and_deletes_only_its_own_backups() {
     let foreign = to.join("embedded-aaaaaaaaaaaa-20200101T000000Z.zip");
     std::fs::create_dir(&to).unwrap();
     std::fs::write(&foreign, "").unwrap();
+    kvs.increment("visitors", 1).await.unwrap();
     let schedule = BackupSchedule::to(&to).and_then(|it| it.every(Duration::from_secs(1))?.keep(1));
     let schedule = schedule.unwrap().staging_dir(dir.path());
     let server = Server::builder(kvs).http(own_address()).backups(schedule).start().await.unwrap();

@@ -73,6 +73,7 @@ mod reload;
 #[cfg(target_os = "linux")]
 mod reply_memory;
 mod restore;
+mod retention;
 mod scheduled_backups;
 mod script;
 mod scrub;

@@ -23,7 +23,7 @@ use crate::support::{assert_fails, kvs_command, stdout_of, write};
 use crate::{retry, until_true};
 
 /// Returns the flags of a small ring that is backed up every second.
-fn schedule(to: &str) -> [&str; 6] {
+pub(crate) fn schedule(to: &str) -> [&str; 6] {
     ["--buckets", "8", "--backup-every", "1s", "--backup-to", to]
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn wait_for(node: &Node, is_reached: impl Fn(&Value) -> bool) -> Valu
 
 /// Waits for a good backup that is later than the last one and than the running one, and returns it.
 #[track_caller]
-fn next_backup(node: &Node) -> Value {
+pub(crate) fn next_backup(node: &Node) -> Value {
     let now = wait_for(node, |_| true);
     let started = |status: &Value, field: &str| status[field]["started_ms"].as_u64();
     let before = started(&now, "running").max(started(&now, "last_good"));
@@ -141,6 +141,9 @@ fn a_cluster_that_restarts_empty_keeps_its_predecessors_backups() {
 
     node.wipe();
     node.start();
+    wait_for(&node, |status| status["skipped"].is_object());
+    assert_eq!(list(&node, to), before);
+    run(&node, &["put", "other", "data"]);
     let first = next_backup(&node)["location"].as_str().unwrap().to_owned();
     until_true(&format!("{first} is not deleted"), || !list(&node, to).contains(&first));
     assert!(list(&node, to).starts_with(&before));
@@ -185,7 +188,12 @@ fn a_node_serves_and_stops_while_the_object_store_hangs() {
     hanging.set_nonblocking(true).unwrap();
     let mut variables = seaweedfs::variables(&format!("http://{}", hanging.local_addr().unwrap()));
     variables.push(("AWS_TIMEOUT", "1h".to_owned()));
-    let mut node = start(&schedule("s3://backups"), variables);
+    // An empty node would list the bucket before it uploads.
+    let mut node = start(&["--buckets", "8"], variables);
+    run(&node, &["put", "greeting", "hi"]);
+    node.terminate();
+    node.flags = schedule("s3://backups").map(str::to_owned).to_vec();
+    node.start();
     let _upload = retry("no upload starts", || hanging.accept());
     run(&node, &["put", "greeting", "hello"]);
     assert!(node.get("/v1/backups").contains(r#""running":{"node":"n""#));
