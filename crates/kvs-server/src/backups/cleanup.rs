@@ -104,15 +104,15 @@ impl Runner {
             Some(ring) => Some((dir.repository(s3, ReserveGuard::default(), None)?, ring)),
             None => None,
         };
+        let now_ms = self.backups.now_ms();
         let shipping = match &continuous {
             Some((repository, ring)) => {
-                repository.retention(ring).await.map_err(shipping_failure)?
+                repository.retention(ring, now_ms).await.map_err(shipping_failure)?
             }
             None => Retention::default(),
         };
         let files = Vec::from_iter(dir.list(s3).await?.into_iter().map(|file| file.name));
 
-        let now_ms = self.backups.now_ms();
         let policy = Policy {
             own,
             last_good_ms: status.last_good.map(|good| good.started_ms),
@@ -134,7 +134,7 @@ impl Runner {
         }
         match &continuous {
             Some((repository, ring)) => {
-                let pruned = repository.prune(ring, plan.archives, &plan.unpublished).await;
+                let pruned = repository.prune(ring, now_ms, plan.archives, &plan.unpublished).await;
                 pruned.map_err(shipping_failure)?;
             }
             None => dir.delete(plan.archives, s3).await?,
