@@ -1,8 +1,10 @@
-//! The flags for S3-compatible storage.
+//! The flags that both `kvs serve` and `kvs dump` need to reach backups: S3-compatible storage, and keys.
 
 use clap::Args;
-use clap::builder::BoolishValueParser;
-use kvs_transfer::location::S3Options;
+use clap::builder::{BoolishValueParser, TypedValueParser};
+use kvs_frontend::error::Result;
+use kvs_terminal::paths;
+use kvs_transfer::location::{KeyFile, S3Options};
 
 /// How to reach S3-compatible storage. Credentials come only from the environment.
 #[derive(Clone, Debug, Default, Args)]
@@ -25,5 +27,22 @@ impl S3Args {
             endpoint: self.s3_endpoint.clone(),
             instance_credentials: self.s3_instance_credentials.unwrap_or_default(),
         }
+    }
+}
+
+/// The keys that encrypt and decrypt backups.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct KeyArgs {
+    /// File with the age keys of backups, from `kvs dump keygen`. The first key encrypts, and all keys decrypt [default: no
+    /// encryption]
+    #[arg(long, env = "KVS_BACKUP_KEY_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser().map(KeyFile::new))]
+    pub(crate) backup_key_file: Option<KeyFile>,
+}
+
+impl KeyArgs {
+    /// Returns the key file, if there is one, after checking that it is usable.
+    pub(crate) fn checked(&self) -> Result<Option<&KeyFile>> {
+        self.backup_key_file.as_ref().map(|keys| keys.check().map(|_| keys)).transpose()
     }
 }

@@ -6,7 +6,7 @@
 //! | feature | adds |
 //! |---|---|
 //! | `search` | the export and import of search indexes |
-//! | `s3` | archives in S3, for the server's backups |
+//! | `s3` | archives in S3 and encrypted archives, for the server's backups |
 //!
 //! Hidden items serve the other crates of kvs, and may change in any release.
 

@@ -81,6 +81,8 @@ backup:
   s3Endpoint: ""
   # A secret whose entries become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   credentialsSecret: ""
+  # A secret with the entry backup.key, from `kvs dump keygen`. It encrypts backups, and decrypts them on a standby.
+  keySecret: ""
   # A ReadWriteMany claim that all pods mount at /backups.
   claim: ""
 

@@ -1,20 +1,21 @@
-//! Writes, verifies and stores one archive, and makes it a base of the continuous backup.
+//! Writes, verifies, encrypts and stores one archive, and makes it a base of the continuous backup.
 //!
 //! Trouble with log shipping doesn't cost a scheduled backup: an archive that can't be a base is kept as an ordinary one. The retries
 //! are unscheduled, and leave no archive behind when they fail.
 
 use std::fmt::Display;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 
 use kvs::archive::ArchiveError;
 use kvs::archive::shipping::{SavedBase, Shipper, ShippingError};
 use kvs::env::blocking;
+use kvs_frontend::error::Failure;
 use kvs_frontend::message::one_line;
 use kvs_frontend::status::backups::{Claim, GoodBackup};
 use kvs_transfer::location::name::BackupName;
-use kvs_transfer::location::{local, until};
+use kvs_transfer::location::{Payload, local, until};
 
 use super::command;
 use super::runner::Runner;
@@ -55,14 +56,21 @@ impl Drop for StagedFile {
 }
 
 impl Runner {
-    /// Runs an attempt, unless `stop` completes first.
+    /// Runs an attempt, unless `stop` completes first. An error has the kind `StorageFull` only if the destination is full.
     pub(super) async fn attempt(
         &self,
         name: &BackupName,
         Attempt { claim, is_scheduled }: &Attempt,
         stop: impl Future<Output = ()>,
     ) -> io::Result<Stored> {
-        let (mut stop, name) = (pin!(stop), name.to_string());
+        let (mut stop, keys) = (pin!(stop), self.schedule.keys.as_ref());
+        let name = BackupName { is_encrypted: keys.is_some(), ..name.clone() }.to_string();
+        if let Some(keys) = keys.cloned() {
+            // The key is needed last, but a save can take hours.
+            let check =
+                move || keys.check().map_err(|failure| io::Error::other(one_line(&failure)));
+            until(stop.as_mut(), local::detached(check)).await?;
+        }
         // An embedded store has no node id, but it finds the claim again after a crash.
         let staged = StagedFile(match self.kvs.node() {
             Some(node) => self.staging_path(node.id()),
@@ -71,8 +79,10 @@ impl Runner {
         let Saved { rows, omission, base } =
             until(stop.as_mut(), self.save(&staged.0, *is_scheduled)).await?;
         until(stop.as_mut(), local::verify(staged.0.clone())).await?;
-        let size = std::fs::metadata(&staged.0)?.len();
-        let location = self.store(staged, &name, stop.as_mut()).await?;
+        let archive = until(stop.as_mut(), Payload::open(&staged.0, keys)).await?;
+        let size = archive.size;
+        let location = self.store(archive, &name, stop.as_mut()).await?;
+        drop(staged);
         let base_error = match self.shipper().zip(base) {
             Some((shipper, Ok(base))) => {
                 until(stop, self.publish(shipper, base, name, *is_scheduled)).await?
@@ -128,10 +138,10 @@ impl Runner {
         Ok(Saved { rows, omission, base })
     }
 
-    /// Moves the archive to the destination, and returns its location.
+    /// Copies the archive to the destination, and returns its location.
     async fn store(
         &self,
-        staged: StagedFile,
+        archive: Payload,
         name: &str,
         stop: impl Future<Output = ()>,
     ) -> io::Result<String> {
@@ -139,12 +149,17 @@ impl Runner {
             Destination::Directory { location, .. } => {
                 let location = location.join(name);
                 let reserve = self.kvs.reserve_guard().await.map_err(io::Error::other)?;
-                let stored = location.store(&staged.0, &self.schedule.s3, reserve, stop).await;
-                stored.map_err(|failure| io::Error::other(one_line(&failure)))?;
+                let stored = location.send(archive, &self.schedule.s3, reserve, stop).await;
+                stored.map_err(|failure| match &failure {
+                    Failure::Input { source, .. } => {
+                        io::Error::new(full_or_other(source), one_line(&failure))
+                    }
+                    _ => io::Error::other(one_line(&failure)),
+                })?;
                 Ok(location.to_string())
             }
             Destination::Command(line) => {
-                until(stop, command::send(&staged.0, line, name)).await?;
+                until(stop, command::send(archive, line, name)).await?;
                 Ok(name.to_owned())
             }
         }
@@ -168,6 +183,15 @@ impl Runner {
         {
             let _ = directory.delete(vec![name], &s3).await;
         }
-        Err(io::Error::other(error))
+        let kind = match &error {
+            ShippingError::Storage { cause, .. } => full_or_other(cause),
+            _ => ErrorKind::Other,
+        };
+        Err(io::Error::new(kind, error))
     }
+}
+
+/// Returns the kind of an attempt's error, given the destination's.
+fn full_or_other(cause: &io::Error) -> ErrorKind {
+    if cause.kind() == ErrorKind::StorageFull { ErrorKind::StorageFull } else { ErrorKind::Other }
 }

@@ -1,12 +1,11 @@
 //! Sends an archive to a shell command.
 
-use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use kvs_transfer::location::Payload;
 use kvs_transfer::location::local::detached;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 use tokio::time::{sleep, timeout};
@@ -20,13 +19,12 @@ const STDERR_BYTES_MAX: usize = 500;
 /// How long to wait for the end of stderr, which a background process may keep open.
 const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Runs `command` with the file `archive` on its stdin, and `name` in `KVS_BACKUP_NAME`. Dropping the future kills the
+/// Runs `command` with `archive` on its stdin, and `name` in `KVS_BACKUP_NAME`. Dropping the future kills the
 /// command and its children.
 ///
 /// # Errors
 /// Fails unless the command reads the whole archive and exits with code 0.
-pub(super) async fn send(archive: &Path, command: &str, name: &str) -> io::Result<()> {
-    let mut archive = File::open(archive)?;
+pub(super) async fn send(archive: Payload, command: &str, name: &str) -> io::Result<()> {
     let ((mut unread, mut stdin), (errors, stderr)) = (io::pipe()?, io::pipe()?);
     let child = Command::new("sh")
         .args(["-c", command])
@@ -38,7 +36,7 @@ pub(super) async fn send(archive: &Path, command: &str, name: &str) -> io::Resul
         .spawn()
         .map_err(|error| io::Error::other(format!("cannot start `sh` for the command: {error}")))?;
     let mut group = ProcessGroup(child);
-    let sent = detached(move || io::copy(&mut archive, &mut stdin));
+    let sent = detached(move || archive.copy_to(&mut stdin));
     let errors = detached(move || tail(errors));
     let status = loop {
         match group.0.try_wait()? {
@@ -63,7 +61,7 @@ pub(super) async fn send(archive: &Path, command: &str, name: &str) -> io::Resul
              wrap the pipeline in `bash -o pipefail -c '...'`"
         );
     }
-    sent.await.map(drop)
+    sent.await
 }
 
 /// Returns whether `command` seems to have a pipeline, but no `pipefail`.
@@ -101,18 +99,17 @@ mod tests {
     #[tokio::test]
     async fn a_command_must_read_everything_and_succeed() {
         let dir = tempfile::tempdir().unwrap();
-        let archive = dir.path().join("archive");
         for size in [100, 1 << 20] {
-            std::fs::write(&archive, vec![7; size]).unwrap();
+            let archive = || Payload::from(vec![7; size]);
             let copy = format!("cat > '{}'/$KVS_BACKUP_NAME", dir.path().display());
-            send(&archive, &copy, "copy.zip").await.unwrap();
+            send(archive(), &copy, "copy.zip").await.unwrap();
             assert_eq!(std::fs::read(dir.path().join("copy.zip")).unwrap(), vec![7; size]);
             for (command, expected) in [
                 ("true", "without reading the whole archive"),
                 ("cat; exit 3", "failed (exit status: 3)"),
                 ("echo no space >&2; exit 1", "failed (exit status: 1)"),
             ] {
-                let error = send(&archive, command, "x").await.unwrap_err().to_string();
+                let error = send(archive(), command, "x").await.unwrap_err().to_string();
                 assert!(error.contains(expected), "{command}: {error}");
             }
         }

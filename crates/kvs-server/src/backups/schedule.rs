@@ -1,11 +1,12 @@
 //! The settings of scheduled backups.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kvs_frontend::ServeError;
+use kvs_frontend::error::Failure;
 use kvs_frontend::status::backups;
-use kvs_transfer::location::{Location, S3Options};
+use kvs_transfer::location::{KeyFile, Location, S3Options};
 
 /// Where and how often a server backs up its store.
 ///
@@ -26,6 +27,7 @@ pub struct BackupSchedule {
     pub(crate) is_continuous: bool,
     pub(super) timeout: Duration,
     pub(super) s3: S3Options,
+    pub(crate) keys: Option<KeyFile>,
     pub(super) staging_dir: PathBuf,
     /// What an error message calls the timeout.
     pub(super) timeout_name: &'static str,
@@ -102,6 +104,7 @@ impl BackupSchedule {
             is_continuous: false,
             timeout: Duration::from_secs(12 * 3_600),
             s3: S3Options::default(),
+            keys: None,
             staging_dir: "archives".into(),
             timeout_name: "its timeout",
         }
@@ -164,6 +167,19 @@ impl BackupSchedule {
         Self { s3, ..self }
     }
 
+    /// Encrypts archives and segments in the [age](https://age-encryption.org) format. Archives are then named `….zip.age`.
+    ///
+    /// `path` is an identity file from `kvs dump keygen` or `age-keygen -pq`. Its first key encrypts, and all its keys decrypt. It is
+    /// checked when the server starts, and read again for each use, so a rotation needs no restart.
+    ///
+    /// ```
+    /// let schedule = kvs_server::BackupSchedule::to("s3://backups/kvs")?.key_file("/etc/kvs/backup.key");
+    /// # Ok::<(), kvs_server::ScheduleError>(())
+    /// ```
+    pub fn key_file(self, path: impl Into<PathBuf>) -> Self {
+        Self { keys: Some(KeyFile::new(path.into())), ..self }
+    }
+
     /// Sets the directory in which an archive is written and verified before it is stored. The default is `archives` in
     /// the working directory.
     pub fn staging_dir(self, dir: impl Into<PathBuf>) -> Self {
@@ -190,9 +206,30 @@ impl BackupSchedule {
         Some((location.clone(), self.s3.clone()))
     }
 
-    /// Checks the S3 settings and the presence of credentials. An unreachable server doesn't stop a node from starting.
+    /// Checks the key file, the S3 settings and the presence of credentials. An unreachable server doesn't stop a node from starting.
     pub(crate) fn check_destination(&self) -> Result<(), ServeError> {
+        let invalid = |failure| ServeError::BackupDestination(Box::new(failure));
+        if let Some(keys) = &self.keys {
+            keys.check().map_err(invalid)?;
+        }
         let Destination::Directory { location, .. } = &self.to else { return Ok(()) };
-        location.check_settings(&self.s3).map_err(|it| ServeError::BackupDestination(Box::new(it)))
+        if self.keys.is_some()
+            && let Location::Path(dir) = location
+            && resolve(&self.staging_dir).starts_with(resolve(dir))
+        {
+            return Err(invalid(Failure::Refused(format!(
+                "archives are staged unencrypted in {}, so that directory must be outside the destination {location}; change --archive-dir",
+                self.staging_dir.display()
+            ))));
+        }
+        location.check_settings(&self.s3).map_err(invalid)
     }
+}
+
+/// Makes a path absolute, and follows the symbolic links in the part of it that exists.
+fn resolve(path: &Path) -> PathBuf {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let below = |dir: &Path| Some(dir.canonicalize().ok()?.join(path.strip_prefix(dir).ok()?));
+    let resolved = path.ancestors().find_map(below);
+    resolved.unwrap_or(path)
 }

@@ -8,7 +8,9 @@ use kvs::{Kvs, ReserveGuard};
 use kvs_frontend::ServeError;
 use kvs_frontend::message::one_line;
 use kvs_frontend::parse::secret::Secret;
-use kvs_transfer::location::{Location, RepositoryOptions, S3Credentials, S3Options, S3Overrides};
+use kvs_transfer::location::{
+    KeyFile, Location, RepositoryOptions, S3Credentials, S3Options, S3Overrides,
+};
 use serde_json::{Value, json};
 
 use super::continuous::node_options;
@@ -27,6 +29,7 @@ use super::schedule::{ScheduleError, parse_directory};
 ///     .s3(S3Options { endpoint: Some("https://s3.example.com".into()), ..Default::default() })
 ///     .s3_region("eu-west-1")
 ///     .s3_credentials("reader", "secret", None)
+///     .key_file("/etc/kvs/backup.key")
 ///     .staging_dir("data/archives");
 /// assert_eq!(StandbyOptions::of("").err(), Some(ScheduleError::Destination));
 /// # Ok::<(), ScheduleError>(())
@@ -39,6 +42,7 @@ pub struct StandbyOptions {
     cluster: Option<String>,
     s3: S3Options,
     s3_overrides: S3Overrides,
+    pub(crate) keys: Option<KeyFile>,
     staging_dir: PathBuf,
 }
 
@@ -54,6 +58,7 @@ impl StandbyOptions {
             cluster: None,
             s3: S3Options::default(),
             s3_overrides: S3Overrides::default(),
+            keys: None,
             staging_dir: "archives".into(),
         })
     }
@@ -94,7 +99,12 @@ impl StandbyOptions {
         self
     }
 
-    /// Sets the directory to which a base is downloaded. The default is `archives` in the working directory.
+    /// Decrypts the backup with the keys in this file, which must include those of the [primary](crate::BackupSchedule::key_file).
+    pub fn key_file(self, path: impl Into<PathBuf>) -> Self {
+        Self { keys: Some(KeyFile::new(path.into())), ..self }
+    }
+
+    /// Sets the directory in which a base is downloaded and decrypted. The default is `archives` in the working directory.
     pub fn staging_dir(self, dir: impl Into<PathBuf>) -> Self {
         Self { staging_dir: dir.into(), ..self }
     }
@@ -111,8 +121,11 @@ impl StandbyOptions {
         })
     }
 
-    /// Checks the S3 settings and the presence of credentials, without sending a request.
+    /// Checks the key file, the S3 settings and the presence of credentials, without sending a request.
     pub(crate) fn check_location(&self) -> Result<(), ServeError> {
+        if let Some(keys) = &self.keys {
+            keys.check().map_err(|it| ServeError::Standby(one_line(&it)))?;
+        }
         self.open(RepositoryOptions::new(&self.s3, ReserveGuard::default())).map(drop)
     }
 
@@ -122,7 +135,11 @@ impl StandbyOptions {
     }
 
     fn open(&self, options: RepositoryOptions) -> Result<Repository, ServeError> {
-        let options = RepositoryOptions { s3_overrides: self.s3_overrides.clone(), ..options };
+        let options = RepositoryOptions {
+            s3_overrides: self.s3_overrides.clone(),
+            keys: self.keys.clone(),
+            ..options
+        };
         self.location.repository_with(options).map_err(|it| ServeError::Standby(one_line(&it)))
     }
 }

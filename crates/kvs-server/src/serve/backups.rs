@@ -9,7 +9,7 @@ use kvs_terminal::paths;
 use kvs_transfer::location::{Location, S3Options};
 
 use crate::backups::{BackupSchedule, ScheduleError, StandbyOptions};
-use crate::s3_flags::S3Args;
+use crate::s3_flags::{KeyArgs, S3Args};
 
 /// The backup options of `kvs serve`.
 #[derive(Clone, Debug, Args)]
@@ -51,6 +51,8 @@ pub(crate) struct BackupOptions {
     standby_s3_region: Option<String>,
     #[command(flatten)]
     s3: S3Args,
+    #[command(flatten)]
+    keys: KeyArgs,
 }
 
 impl BackupOptions {
@@ -66,6 +68,9 @@ impl BackupOptions {
                     "--backup-every, --backup-keep and --backup-timeout require --backup-to"
                         .to_owned(),
                 );
+            }
+            if self.keys.backup_key_file.is_some() && self.standby_of.is_none() {
+                return Err("--backup-key-file requires --backup-to or --standby-of".to_owned());
             }
             return Ok(None);
         };
@@ -87,6 +92,7 @@ impl BackupOptions {
         if is_continuous {
             schedule = schedule.continuous().map_err(explain)?;
         }
+        schedule.keys.clone_from(&self.keys.backup_key_file);
         let schedule = schedule.s3(self.s3.options()).staging_dir(staging_dir);
         Ok(Some(schedule.timeout_flag("--backup-timeout")))
     }
@@ -122,6 +128,7 @@ impl BackupOptions {
         if let Some(region) = &self.standby_s3_region {
             options = options.s3_region(region);
         }
+        options.keys.clone_from(&self.keys.backup_key_file);
         let shared = self.s3.options();
         let s3 =
             S3Options { endpoint: self.standby_s3_endpoint.clone().or(shared.endpoint), ..shared };
@@ -230,6 +237,7 @@ mod tests {
             ("--backup-to d --backup-keep 0", "at least 1"),
             ("--backup-to pipe:cat --backup-keep 2", "cannot be used with pipe:"),
             ("--backup-to pipe:", "followed by a command"),
+            ("--backup-key-file k", "requires --backup-to or --standby-of"),
             ("--backup-continuous", "requires --backup-to"),
             ("--backup-to pipe:cat --backup-continuous", "not a command"),
             ("--standby-delay 1h", "require --standby-of"),

@@ -37,6 +37,7 @@ mod disk_full;
 #[cfg(target_os = "linux")]
 mod disk_stall;
 mod embedded;
+mod encryption;
 mod entities;
 mod events;
 mod failures;

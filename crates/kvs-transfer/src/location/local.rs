@@ -3,7 +3,7 @@
 //! A pipe or a network file system can block for any length of time, so all calls here run on [`detached`] threads.
 
 use std::fs::{self, File};
-use std::io::{self, BufWriter};
+use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
@@ -14,9 +14,9 @@ use kvs::{GuardedFile, ReserveGuard};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::Entry;
+use super::{Entry, Payload};
 
-const COPY_BUFFER_BYTES: usize = 256 << 10;
+pub(super) const COPY_BUFFER_BYTES: usize = 256 << 10;
 /// How often the free space is checked while an archive is fetched.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -79,14 +79,13 @@ pub(super) async fn read_pipe(fifo: Option<PathBuf>, mut file: File) -> io::Resu
     .await
 }
 
-/// Copies the file `archive` to a file or a FIFO, or to stdout for `None`. Missing directories are created.
+/// Copies `archive` to a file or a FIFO, or to stdout for `None`. Missing directories are created.
 pub(super) async fn write(
-    archive: PathBuf,
+    archive: Payload,
     target: Option<PathBuf>,
     reserve: ReserveGuard,
 ) -> io::Result<()> {
     detached(move || {
-        let mut archive = File::open(archive)?;
         let mut pipe = match target {
             // The main thread holds the lock of `io::stdout()`.
             None => File::from(io::stdout().as_fd().try_clone_to_owned()?),
@@ -95,14 +94,13 @@ pub(super) async fn write(
             Some(path) => {
                 kvs::env::private::create_dir_all(path.parent().unwrap_or(Path::new("")))?;
                 let (draft, file) = Draft::create_private(&path)?;
-                let file = reserve.guard(file);
-                file.check_space(archive.metadata()?.len())?;
-                let mut file = BufWriter::with_capacity(COPY_BUFFER_BYTES, file);
-                io::copy(&mut archive, &mut file)?;
-                return draft.keep(&file.into_inner()?.into_inner());
+                let mut file = reserve.guard(file);
+                file.check_space(archive.size)?;
+                archive.copy_to(&mut file)?;
+                return draft.keep(&file.into_inner());
             }
         };
-        io::copy(&mut archive, &mut pipe).map(drop)
+        archive.copy_to(&mut pipe)
     })
     .await
     .map_err(quota_as_full)

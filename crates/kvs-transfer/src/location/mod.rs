@@ -7,9 +7,9 @@
 //! - [`pins`]: archives that retention must keep. [`listing`]: a warning about the newest archive.
 //! - `repository`: the storage of a continuous backup. `encryption`: keys and the age format. `payload`: the bytes to store.
 
+mod encryption;
 pub mod listing;
 pub mod local;
-mod encryption;
 pub mod name;
 mod payload;
 pub mod pins;
@@ -103,9 +103,15 @@ impl LocalArchive {
     }
 
     /// If the archive is encrypted, replaces it with a decrypted temporary file, which leaves the disk space that `reserve` guards.
-    pub async fn decrypt(self, keys: Option<&KeyFile>, reserve: impl Future<Output = ReserveGuard>) -> Result<Self> {
+    pub async fn decrypt(
+        self,
+        keys: Option<&KeyFile>,
+        reserve: impl Future<Output = ReserveGuard>,
+    ) -> Result<Self> {
         let encrypted = encryption::open_if_encrypted(&self.path).await;
-        let Some(encrypted) = encrypted.map_err(self.location.failed("read"))? else { return Ok(self) };
+        let Some(encrypted) = encrypted.map_err(self.location.failed("read"))? else {
+            return Ok(self);
+        };
         let (file, archive) = Self::temporary(&self.location)?;
         let output = reserve.await.guard(file);
         let decrypted = encryption::decrypt_to_file(keys.cloned(), encrypted, output).await;
@@ -247,7 +253,9 @@ impl Location {
         stop: impl Future<Output = ()>,
     ) -> Result {
         let stored = match self {
-            Self::Path(path) => until(stop, local::write(archive, Some(path.clone()), reserve)).await,
+            Self::Path(path) => {
+                until(stop, local::write(archive, Some(path.clone()), reserve)).await
+            }
             Self::Stdio => until(stop, local::write(archive, None, reserve)).await,
             Self::S3 { bucket, key } => Bucket::open(bucket, s3)?.upload(archive, key, stop).await,
         };

@@ -1,4 +1,4 @@
-//! The file names of scheduled backups, such as `kvs-1a2b3c4d5e6f-20261226T150000Z.zip`.
+//! The file names of scheduled backups, such as `kvs-1a2b3c4d5e6f-20261226T150000Z.zip`. An encrypted one ends in `.zip.age`.
 
 use std::fmt;
 
@@ -9,6 +9,8 @@ use jiff::tz::TimeZone;
 /// The number of hex digits of a cluster's id in a name.
 const ID_DIGITS: usize = 12;
 const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
+/// What the name of an encrypted archive ends in.
+pub const ENCRYPTED_SUFFIX: &str = ".age";
 
 /// The name of a scheduled backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +21,8 @@ pub struct BackupName {
     pub cluster_id: String,
     /// When the backup started, to the second.
     pub time: Timestamp,
+    /// Whether the name has the suffix of an encrypted archive.
+    pub is_encrypted: bool,
 }
 
 impl BackupName {
@@ -29,15 +33,22 @@ impl BackupName {
             cluster: cluster.chars().map(safe).collect(),
             cluster_id: id.to_string().chars().filter(|c| *c != '-').take(ID_DIGITS).collect(),
             time: timestamp(now_ms),
+            is_encrypted: false,
         }
     }
 
     /// Parses a file name. Returns `None` unless a schedule could have written exactly this name.
     pub fn parse(file: &str) -> Option<Self> {
-        let (rest, time) = file.strip_suffix(".zip")?.rsplit_once('-')?;
+        let plain = file.strip_suffix(ENCRYPTED_SUFFIX);
+        let (rest, time) = plain.unwrap_or(file).strip_suffix(".zip")?.rsplit_once('-')?;
         let (cluster, id) = rest.rsplit_once('-')?;
         let time = TimeZone::UTC.to_timestamp(DateTime::strptime(TIME_FORMAT, time).ok()?).ok()?;
-        let name = Self { cluster: cluster.to_owned(), cluster_id: id.to_owned(), time };
+        let name = Self {
+            cluster: cluster.to_owned(),
+            cluster_id: id.to_owned(),
+            time,
+            is_encrypted: plain.is_some(),
+        };
         let is_id = id.len() == ID_DIGITS && id.bytes().all(|digit| digit.is_ascii_hexdigit());
         (is_id && name.to_string() == file).then_some(name)
     }
@@ -45,7 +56,9 @@ impl BackupName {
 
 impl fmt::Display for BackupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}-{}.zip", self.cluster, self.cluster_id, self.time.strftime(TIME_FORMAT))
+        let time = self.time.strftime(TIME_FORMAT);
+        let suffix = if self.is_encrypted { ENCRYPTED_SUFFIX } else { "" };
+        write!(f, "{}-{}-{time}.zip{suffix}", self.cluster, self.cluster_id)
     }
 }
 
@@ -65,12 +78,16 @@ mod tests {
         let name = BackupName::new("eu-1/ä", ClusterId::from_bytes([0xAB; 16]), 86_461_999);
         let file = "eu-1__-abababababab-19700102T000101Z.zip";
         assert_eq!(name.to_string(), file);
-        assert_eq!(BackupName::parse(file), Some(name));
+        assert_eq!(BackupName::parse(file), Some(name.clone()));
+        let encrypted = BackupName { is_encrypted: true, ..name };
+        assert_eq!(encrypted.to_string(), format!("{file}.age"));
+        assert_eq!(BackupName::parse(&encrypted.to_string()), Some(encrypted));
         for other in [
             "monday.zip",
             "kvs-abab-19700102T000101Z.zip",
             "kvs-abababababab-19701302T000101Z.zip",
             "kvs-abababababab-19700102T000101Z.zip.keep",
+            "kvs-abababababab-19700102T000101Z.age",
             "kvs-abababababab-19700102T000101Z-copy.zip",
         ] {
             assert_eq!(BackupName::parse(other), None, "{other}");

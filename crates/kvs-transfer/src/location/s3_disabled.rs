@@ -2,11 +2,10 @@
 
 use std::fs::File;
 use std::io;
-use std::path::Path;
 
 use kvs_frontend::error::{Failure, Result};
 
-use super::{Entry, S3Options};
+use super::{Entry, Payload, S3Options};
 
 /// A bucket, which this build can't open.
 pub(super) enum Bucket {}
@@ -16,7 +15,7 @@ impl Bucket {
         Err(Failure::Refused("s3:// locations need a build with the `server` feature".to_owned()))
     }
 
-    pub(super) async fn upload(self, _: &Path, _: &str, _: impl Future) -> io::Result<()> {
+    pub(super) async fn upload(self, _: Payload, _: &str, _: impl Future) -> io::Result<()> {
         match self {}
     }
 

@@ -222,7 +222,7 @@ apply {{ $name }}{{ include "kvs.rights" $user }}
 {{- range list "node-name" "join" "bootstrap" "replace-by-name" "quorum" "advertise-addr" "rpc-addr" "resp-addr" "http-addr"
   "data-dir" "cluster-key-file" "password-file" "client-cert" "client-key" "tls-cert" "tls-key" "tls-ca" "backup-to"
   "backup-every" "backup-keep" "backup-continuous" "standby-of" "standby-delay" "standby-cluster" "s3-endpoint"
-  "standby-s3-endpoint" "standby-s3-region" }}
+  "standby-s3-endpoint" "standby-s3-region" "backup-key-file" }}
   {{- if hasKey $.Values.settings . }}
     {{- fail (printf "remove settings.%s: the chart sets that flag; see values.yaml" .) }}
   {{- end }}

@@ -85,6 +85,9 @@ spec:
             {{- if .Values.backup.continuous }}
             - --backup-continuous
             {{- end }}
+            {{- if and .Values.backup.keySecret (or .Values.backup.to .Values.standby.of) }}
+            - --backup-key-file=/backup-key/backup.key
+            {{- end }}
             {{- range $name, $value := .Values.standby }}
             {{- if $value }}
             - {{ printf "--standby-%s=%s" ($name | replace "s3Endpoint" "s3-endpoint" | replace "s3Region" "s3-region") $value | replace "$" "$$" | quote }}
@@ -157,6 +160,9 @@ spec:
             - { name: tls-{{ $peers }}, mountPath: /tls/{{ $peers }}, readOnly: true }
             {{- end }}
             {{- end }}
+            {{- if .Values.backup.keySecret }}
+            - { name: backup-key, mountPath: /backup-key, readOnly: true }
+            {{- end }}
             {{- if .Values.backup.claim }}
             - { name: backups, mountPath: /backups }
             {{- end }}
@@ -170,6 +176,10 @@ spec:
         - name: tls-{{ $peers }}
           secret: { secretName: {{ quote $tls.secret }}, defaultMode: 0440 }
         {{- end }}
+        {{- end }}
+        {{- with .Values.backup.keySecret }}
+        - name: backup-key
+          secret: { secretName: {{ quote . }}, defaultMode: 0440 }
         {{- end }}
         {{- with .Values.backup.claim }}
         - name: backups

@@ -4,7 +4,7 @@ use clap::Args;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use kvs_transfer::location::Location;
 
-use crate::s3_flags::S3Args;
+use crate::s3_flags::{KeyArgs, S3Args};
 
 /// The arguments that name one archive.
 #[derive(Debug, Args)]
@@ -14,6 +14,8 @@ pub(crate) struct ArchiveArgs {
     pub(crate) location: Location,
     #[command(flatten)]
     pub(crate) s3: S3Args,
+    #[command(flatten)]
+    pub(crate) keys: KeyArgs,
 }
 
 #[derive(Debug, Args)]
@@ -32,6 +34,8 @@ pub(crate) struct ListBackupsArgs {
     pub(crate) location: Location,
     #[command(flatten)]
     pub(crate) s3: S3Args,
+    #[command(flatten)]
+    pub(crate) keys: KeyArgs,
 }
 
 pub(super) fn location_parser() -> impl TypedValueParser<Value = Location> {

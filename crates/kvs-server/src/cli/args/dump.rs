@@ -15,6 +15,8 @@ pub(crate) enum DumpCommand {
     ///
     /// An existing archive is replaced only when the new one is complete. For a pipe or S3, the archive is first written
     /// to TMPDIR. S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    ///
+    /// With --backup-key-file, the archive is written to TMPDIR too, and encrypted on its way to LOCATION.
     Save(SaveArgs),
     /// List the archives in a directory or under an S3 prefix, oldest first
     ///
@@ -46,6 +48,16 @@ pub(crate) enum DumpCommand {
     Verify(ArchiveArgs),
     /// Make a cluster writable again after an interrupted `kvs dump load --replace`, keeping the partly restored data
     Abort,
+    /// Create a key for --backup-key-file; needs no store
+    ///
+    /// The file is an age identity file, so `age -d -i FILE` also decrypts an archive. To rotate, append a new key to the
+    /// file on all nodes and standbys, and then move it to the top. Keep the old key for as long as its backups.
+    #[cfg(feature = "server")]
+    Keygen {
+        /// The file to create; it must not exist
+        #[arg(value_parser = kvs_terminal::paths::parser())]
+        file: std::path::PathBuf,
+    },
     #[cfg(feature = "server")]
     Promote(super::promote::PromoteArgs),
 }

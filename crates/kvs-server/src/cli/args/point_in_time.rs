@@ -10,7 +10,7 @@ use kvs_frontend::parse::time::Time;
 use kvs_transfer::location::Location;
 
 use super::backups::location_parser;
-use crate::s3_flags::S3Args;
+use crate::s3_flags::{KeyArgs, S3Args};
 
 /// The arguments that name a continuous backup.
 #[derive(Debug, Args)]
@@ -23,6 +23,8 @@ pub(crate) struct BackupArgs {
     pub(crate) cluster: Option<String>,
     #[command(flatten)]
     pub(crate) s3: S3Args,
+    #[command(flatten)]
+    pub(crate) keys: KeyArgs,
 }
 
 #[derive(Debug, Args)]

@@ -1,4 +1,4 @@
-//! `kvs dump save` and `list`: making and finding backups.
+//! `kvs dump save`, `list` and `keygen`: making and finding backups.
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
@@ -12,8 +12,10 @@ use kvs_frontend::message;
 use kvs_terminal::Alignment::{Left, Right};
 use kvs_terminal::progress::{self, Unit};
 use kvs_terminal::{Output, or_dash};
-use kvs_transfer::location::name::{BackupName, timestamp};
-use kvs_transfer::location::{Entry, LocalArchive, Location, S3Options, local, until};
+use kvs_transfer::location::name::{BackupName, ENCRYPTED_SUFFIX, timestamp};
+use kvs_transfer::location::{
+    Entry, KeyFile, LocalArchive, Location, Payload, S3Options, local, until,
+};
 use serde::Serialize;
 use serde_json::json;
 
@@ -23,18 +25,15 @@ use crate::signals::Signals;
 
 /// `kvs dump save`
 pub(super) async fn save(args: SaveArgs, target: &Target, out: &mut Output) -> Result {
-    let SaveArgs { archive: ArchiveArgs { location, s3 }, online } = args;
-    let s3 = s3.options();
+    let SaveArgs { archive: ArchiveArgs { location, s3, keys }, online } = args;
+    let (s3, keys) = (s3.options(), keys.checked()?);
     check_destination(&location, &s3)?;
     let kvs = target.open().await?;
     let mut signals = Signals::new()?;
     let mut stop = pin!(async {
         signals.next().await;
     });
-    let (local, is_in_place) = match LocalArchive::in_place(&location) {
-        Some(file) => (file, true),
-        None => (LocalArchive::temporary(&location)?.1, false),
-    };
+    let (local, is_in_place) = stage(&location, keys, out.is_json())?;
     let bar = progress::bar(out.is_json(), "saving", Unit::Rows, None);
     let progress = |progress: Progress| bar.set_position(progress.rows);
     let saved = if online {
@@ -55,7 +54,8 @@ pub(super) async fn save(args: SaveArgs, target: &Target, out: &mut Output) -> R
     };
     drop(bar);
     if !is_in_place {
-        send(&local, &location, &s3, stop, out.is_json()).await?;
+        let reserve = kvs.reserve_guard().await.unwrap_or_default();
+        send(&local, &location, &s3, keys, reserve, stop, out.is_json()).await?;
     }
     let rows = rows?;
     report(&location, &format!("saved {} rows", HumanCount(rows)), &json!({ "rows": rows }), out)
@@ -70,20 +70,54 @@ pub(super) fn check_destination(location: &Location, s3: &S3Options) -> Result {
     location.check_settings(s3)
 }
 
-/// Verifies a new archive, and copies it to a pipe or to S3.
+/// Returns the file in which to write a new archive, and whether that is its destination. If not, it has to be [sent](send).
+pub(super) fn stage(
+    to: &Location,
+    keys: Option<&KeyFile>,
+    is_json: bool,
+) -> Result<(LocalArchive, bool)> {
+    if keys.is_none() && to.to_string().ends_with(ENCRYPTED_SUFFIX) {
+        message::note(&format!("{to} will not be encrypted without --backup-key-file"), is_json);
+    }
+    Ok(match LocalArchive::in_place(to).filter(|_| keys.is_none()) {
+        Some(file) => (file, true),
+        None => (LocalArchive::temporary(to)?.1, false),
+    })
+}
+
+/// Copies a new archive to its destination, and encrypts it if there is a key. One for a pipe or for S3 is verified first.
 pub(super) async fn send(
     local: &LocalArchive,
     to: &Location,
     s3: &S3Options,
+    keys: Option<&KeyFile>,
+    reserve: ReserveGuard,
     stop: impl Future<Output = ()>,
     is_json: bool,
 ) -> Result {
-    let mut stop = pin!(stop);
-    let _spinner = progress::spinner(is_json, "verifying and sending");
-    let verified = until(stop.as_mut(), local::verify(local.path().into())).await;
-    verified.map_err(|source| Failure::input("cannot verify the new archive", source))?;
-    // A pipe or S3 uses no disk space.
-    to.store(local.path(), s3, ReserveGuard::default(), stop).await
+    let (mut stop, is_file) = (pin!(stop), LocalArchive::in_place(to).is_some());
+    let _spinner =
+        progress::spinner(is_json, if is_file { "encrypting" } else { "verifying and sending" });
+    if !is_file {
+        let verified = until(stop.as_mut(), local::verify(local.path().into())).await;
+        verified.map_err(|source| Failure::input("cannot verify the new archive", source))?;
+    }
+    let archive = Payload::open(local.path(), keys).await;
+    let archive = archive.map_err(|source| Failure::input(format!("cannot write {to}"), source))?;
+    to.send(archive, s3, reserve, stop).await
+}
+
+/// `kvs dump keygen`
+#[cfg(feature = "server")]
+pub(super) fn keygen(file: &std::path::Path, out: &mut Output) -> Result {
+    if file.as_os_str() == "-" {
+        return Err(Failure::Usage("a secret key is never printed; name a file".to_owned()));
+    }
+    let (public_key, file) = (KeyFile::generate(file)?, file.display().to_string());
+    let text = format!(
+        "wrote a new key to {file}; keep a copy elsewhere, because its backups cannot be restored without it"
+    );
+    out.line(text, &json!({ "file": file, "public_key": public_key }))
 }
 
 /// Prints the report of a new archive. It goes to stderr if the archive went to stdout.
@@ -126,12 +160,14 @@ pub(super) async fn list(args: ListBackupsArgs, out: &mut Output) -> Result {
         }
     };
     let is_archive = |file: &Entry| !file.name.starts_with('.') && !file.name.ends_with(".partial");
+    #[cfg_attr(not(feature = "server"), expect(unused_variables, reason = "only spans need a key"))]
+    let keys = args.keys.checked()?;
     let files = args.location.list(&args.s3.options()).await?;
     let mut archives: Vec<_> = files.into_iter().filter(is_archive).map(describe).collect();
     archives.sort_by(|a, b| (a.time_ms, &a.location).cmp(&(b.time_ms, &b.location)));
 
     #[cfg(feature = "server")]
-    super::point_in_time::list_spans(&args.location, &args.s3.options(), out).await?;
+    super::point_in_time::list_spans(&args.location, &args.s3.options(), keys, out).await?;
     let clusters: BTreeSet<_> = archives.iter().filter_map(|it| it.cluster_id.as_ref()).collect();
     if out.is_json() {
         archives.iter().try_for_each(|archive| out.json(archive))?;

@@ -25,6 +25,8 @@ pub(crate) async fn run(command: DumpCommand, target: &Target, out: &mut Output)
         #[cfg(feature = "server")]
         DumpCommand::Replay(args) => Box::pin(replay::run(args, target, out)).await,
         DumpCommand::Verify(args) => restore::verify(args, out).await,
+        #[cfg(feature = "server")]
+        DumpCommand::Keygen { file } => backups::keygen(&file, out),
         DumpCommand::Abort => restore::abort(target, out).await,
     }
 }

@@ -1,5 +1,6 @@
 //! `kvs dump load`, `kvs dump verify` and `kvs dump abort`.
 
+use std::future::ready;
 use std::io::ErrorKind;
 
 use indicatif::{HumanBytes, HumanCount};
@@ -114,9 +115,9 @@ async fn prepare(args: &RestoreArgs, target: &Target) -> Result<Prepared> {
     Ok(Prepared { local, kvs: target.open_or_create().await?, time_ms: None })
 }
 
-/// Fetches the archive to load. If the location may be a directory of backups, the error says how to restore from one.
+/// Fetches and decrypts the archive to load. If the location may be a directory of backups, the error says how to restore from one.
 async fn fetch(
-    ArchiveArgs { location, s3 }: &ArchiveArgs,
+    ArchiveArgs { location, s3, keys }: &ArchiveArgs,
     target: &Target,
 ) -> Result<LocalArchive> {
     let advice = match cfg!(feature = "server") {
@@ -128,16 +129,20 @@ async fn fetch(
             "{location} is a directory, not an archive; `kvs dump list {location}` shows its backups{advice}"
         )));
     }
-    location.fetch(&s3.options(), target.reserve_guard()).await.map_err(|failure| match &failure {
+    let keys = keys.checked()?;
+    let fetched = location.fetch(&s3.options(), target.reserve_guard()).await;
+    let fetched = fetched.map_err(|failure| match &failure {
         Failure::Usage(problem) => Failure::Usage(format!("{problem}{advice}")),
         Failure::Input { source, .. }
             if source.kind() == ErrorKind::NotFound
-                && matches!(location, Location::S3 { key, .. } if !key.ends_with(".zip")) =>
+                && matches!(location, Location::S3 { key, .. } if !key.ends_with(".zip") && !key.ends_with(".zip.age")) =>
         {
             Failure::Refused(one_line(&failure) + advice)
         }
         _ => failure,
-    })
+    })?;
+    let decrypted = fetched.decrypt(keys, target.reserve_guard()).await;
+    decrypted.map_err(|failure| Failure::Refused(one_line(&failure) + ". Nothing was changed"))
 }
 
 /// Runs `work`, which changes no data, until a signal arrives. The signal's default action would leave a fetched archive behind.
@@ -196,9 +201,10 @@ pub(super) fn needs_confirmation(
 pub(crate) async fn verify(args: ArchiveArgs, out: &mut Output) -> Result {
     let is_json = out.is_json();
     let verified = async {
-        let local =
-            args.location.fetch(&args.s3.options(), async { kvs::ReserveGuard::default() }).await?;
+        let (keys, reserve) = (args.keys.checked()?, || ready(kvs::ReserveGuard::default()));
+        let local = args.location.fetch(&args.s3.options(), reserve()).await?;
         let _spinner = progress::spinner(is_json, "verifying");
+        let local = local.decrypt(keys, reserve()).await?;
         archive::verify(local.path()).await.map_err(|error| local.explain(error))
     };
     let mut signals = Signals::new()?;

@@ -1,7 +1,11 @@
 //! The storage of a continuous backup: a [`directory`], or a [`prefix`] in S3.
+//!
+//! - [`encrypted`]: wraps either. [`staging`]: the local copies of archives.
 
 mod directory;
+mod encrypted;
 mod prefix;
+mod staging;
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -9,18 +13,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kvs::ReserveGuard;
-use kvs::archive::shipping::{Repository, ShippingError};
+use kvs::archive::shipping::{Repository, ShippingError, Storage};
 use kvs::env::private;
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::one_line;
 use tempfile::NamedTempFile;
 
-use super::{Bucket, Location, S3Options, S3Overrides};
+use super::{Bucket, KeyFile, Location, S3Options, S3Overrides};
 use directory::Directory;
+use encrypted::Encrypted;
 use prefix::Prefix;
+use staging::Staging;
 
 /// Returns the current guard for a new file.
 type Reserve = Arc<dyn Fn() -> ReserveGuard + Send + Sync>;
+/// Returns whether something is the case now.
+type Condition = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// How to open the continuous backups at a location.
 pub struct RepositoryOptions {
@@ -30,16 +38,22 @@ pub struct RepositoryOptions {
     pub reserve: Arc<dyn Fn() -> ReserveGuard + Send + Sync>,
     /// Where fetched archives are kept. The default is the system's temporary directory.
     pub staging_dir: Option<PathBuf>,
+    /// Encrypts new segments, and decrypts segments and archives.
+    pub keys: Option<KeyFile>,
+    /// Whether all of the writer's ring can read encrypted segments. Until then, a writer with a key writes no segments.
+    pub may_encrypt: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl RepositoryOptions {
-    /// Returns the default options, with a fixed reserve.
+    /// Returns the default options, with a fixed reserve and no key.
     pub fn new(s3: &S3Options, reserve: ReserveGuard) -> Self {
         Self {
             s3: s3.clone(),
             s3_overrides: S3Overrides::default(),
             reserve: Arc::new(move || reserve),
             staging_dir: None,
+            keys: None,
+            may_encrypt: Arc::new(|| true),
         }
     }
 }
@@ -49,7 +63,7 @@ impl Location {
     /// until the first segment creates it, but a missing bucket is an error.
     ///
     /// Archives from S3 are downloaded to `staging_dir`, or else to the system's temporary directory. All files leave
-    /// the disk space that `reserve` guards.
+    /// the disk space that `reserve` guards. The repository has no key, so it can't read encrypted segments and archives.
     pub fn repository(
         &self,
         s3: &S3Options,
@@ -64,19 +78,22 @@ impl Location {
 
     /// Like [`repository`](Self::repository), with all options.
     pub fn repository_with(&self, options: RepositoryOptions) -> Result<Repository> {
-        let RepositoryOptions { s3, s3_overrides, reserve, staging_dir } = options;
-        Ok(Repository::new(match self {
-            Self::Path(root) => Arc::new(Directory::new(root.clone(), reserve)),
+        let RepositoryOptions { s3, s3_overrides, reserve, staging_dir, keys, may_encrypt } =
+            options;
+        let staging = Staging::new(staging_dir, reserve.clone());
+        let inner: Box<dyn Storage> = match self {
+            Self::Path(root) => Box::new(Directory::new(root.clone(), reserve)),
             Self::S3 { bucket, key } => {
                 let client = Bucket::open_for_segments(bucket, &s3, &s3_overrides)?;
-                Arc::new(Prefix::new(client, bucket, key, reserve, staging_dir))
+                Box::new(Prefix::new(client, bucket, key, staging.clone()))
             }
             Self::Stdio => {
                 let problem =
                     "a continuous backup needs a directory or s3://BUCKET/PREFIX, not a pipe";
                 return Err(Failure::Usage(problem.to_owned()));
             }
-        }))
+        };
+        Ok(Repository::new(Arc::new(Encrypted { inner, keys, may_encrypt, staging })))
     }
 }
 

@@ -18,11 +18,10 @@ mod xml;
 
 use std::error::Error;
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read};
 use std::iter::successors;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -38,9 +37,10 @@ use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::client::HttpError;
 use object_store::path::Path as Key;
 use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::{Entry, S3Options, until};
+use super::{Entry, Payload, S3Options, until};
 use retries::Retries;
 pub use settings::{S3Credentials, S3Overrides};
 use settings::{configure, environment};
@@ -56,6 +56,9 @@ const CONCURRENT_PARTS: usize = 2;
 const CONCURRENT_DELETES: usize = 32;
 /// How long aborting an upload may take after a stop. It delays a shutdown by at most this long.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The rest of an upload, which blocking threads read in turn.
+type Source = Arc<Mutex<Box<dyn Read + Send>>>;
 
 /// A client for one bucket.
 pub(super) struct Bucket {
@@ -109,26 +112,26 @@ impl Bucket {
         })
     }
 
-    /// Uploads a file, and checks the size of the object. If that fails or `stop` completes, the upload is aborted.
+    /// Uploads an archive, and checks the size of the object. If that fails or `stop` completes, the upload is aborted.
     pub(super) async fn upload(
         self,
-        path: &Path,
+        archive: Payload,
         key: &str,
         stop: impl Future<Output = ()>,
     ) -> io::Result<()> {
-        let (key, file) = (parse_key(key)?, Arc::new(File::open(path)?));
-        let size = file.metadata()?.len();
+        let (key, size) = (parse_key(key)?, archive.size);
+        let source: Source = Arc::new(Mutex::new(archive.reader));
         let mut unfinished: Option<Box<dyn MultipartUpload>> = None;
         let uploaded = async {
             let mut parts = parts(size, PART_BYTES.max(size.div_ceil(PARTS_MAX)));
-            let first = read(&file, parts.next().unwrap_or_default()).await?;
+            let first = read(&source, parts.next().unwrap_or_default()).await?;
             if size <= PART_BYTES {
                 self.put(&key, first.into(), PutMode::Overwrite).await.map_err(explain)?;
             } else {
                 self.start_upload(&key, first.into(), &mut unfinished).await?;
             }
             if let Some(upload) = &mut unfinished {
-                send_parts(upload, &file, parts).await?;
+                send_parts(upload, &source, parts).await?;
                 self.complete(upload, &key, size).await?;
                 unfinished = None;
             }
@@ -248,10 +251,10 @@ impl Bucket {
     }
 }
 
-/// Sends these parts of a file.
+/// Sends the remaining parts.
 async fn send_parts(
     upload: &mut Box<dyn MultipartUpload>,
-    file: &Arc<File>,
+    source: &Source,
     parts: impl Iterator<Item = Range<u64>>,
 ) -> io::Result<()> {
     let mut in_transit = FuturesUnordered::new();
@@ -259,7 +262,7 @@ async fn send_parts(
         if in_transit.len() == CONCURRENT_PARTS {
             in_transit.try_next().await.map_err(explain)?;
         }
-        let bytes = read(file, part).await?;
+        let bytes = read(source, part).await?;
         in_transit.push(upload.put_part(bytes.into()));
     }
     while in_transit.try_next().await.map_err(explain)?.is_some() {}
@@ -271,11 +274,12 @@ fn parts(size: u64, part_bytes: u64) -> impl Iterator<Item = Range<u64>> {
     (0..size.div_ceil(part_bytes)).map(move |n| n * part_bytes..size.min((n + 1) * part_bytes))
 }
 
-async fn read(file: &Arc<File>, part: Range<u64>) -> io::Result<Vec<u8>> {
-    let file = file.clone();
+/// Reads the next part.
+async fn read(source: &Source, part: Range<u64>) -> io::Result<Vec<u8>> {
+    let source = source.clone();
     blocking(move || {
         let mut bytes = vec![0; usize::try_from(part.end - part.start).map_err(io::Error::other)?];
-        file.read_exact_at(&mut bytes, part.start)?;
+        source.lock().read_exact(&mut bytes)?;
         Ok(bytes)
     })
     .await

@@ -40,7 +40,8 @@ fn patient(server: &Mock) -> Bucket {
 async fn upload(bucket: Bucket, size: u64, stop: impl Future<Output = ()>) -> Result<(), String> {
     let file = NamedTempFile::new().unwrap();
     file.as_file().write_all_at(b"end", size - 3).unwrap();
-    bucket.upload(file.path(), "a.zip", stop).await.map_err(|error| error.to_string())
+    let archive = Payload::open(file.path(), None).await.unwrap();
+    bucket.upload(archive, "a.zip", stop).await.map_err(|error| error.to_string())
 }
 
 /// Uploads one small part and completes the upload.

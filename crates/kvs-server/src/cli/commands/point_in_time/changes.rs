@@ -25,8 +25,8 @@ struct ListedChange {
 
 pub(crate) async fn run(args: ChangesArgs, database: Option<Database>, out: &mut Output) -> Result {
     let filter = filter(&args, database, out.is_json())?;
-    let repository =
-        super::open(&args.backup.location, &args.backup.s3.options(), ReserveGuard::default())?;
+    let (s3, keys) = (args.backup.s3.options(), args.backup.keys.checked()?);
+    let repository = super::open(&args.backup.location, &s3, keys, ReserveGuard::default())?;
     let spinner = progress::spinner(out.is_json(), "reading the log");
     // Both ends run in this task, so the queue is emptied whenever the reader waits for a segment.
     let (sender, mut receiver) = unbounded_channel();

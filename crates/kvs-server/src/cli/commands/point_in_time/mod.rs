@@ -11,13 +11,18 @@ use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::{self, one_line};
 use kvs_terminal::Alignment::Left;
 use kvs_terminal::Output;
-use kvs_transfer::location::{Location, S3Options, shipping_failure};
+use kvs_transfer::location::{KeyFile, Location, RepositoryOptions, S3Options, shipping_failure};
 use serde_json::json;
 
 use super::restore::precise;
 
 /// Opens a continuous backup for reading. Its directory must exist.
-fn open(location: &Location, s3: &S3Options, reserve: ReserveGuard) -> Result<Repository> {
+fn open(
+    location: &Location,
+    s3: &S3Options,
+    keys: Option<&KeyFile>,
+    reserve: ReserveGuard,
+) -> Result<Repository> {
     if let Location::Path(path) = location {
         let found = path
             .metadata()
@@ -28,12 +33,20 @@ fn open(location: &Location, s3: &S3Options, reserve: ReserveGuard) -> Result<Re
             )));
         }
     }
-    location.repository(s3, reserve, None)
+    location.repository_with(RepositoryOptions {
+        keys: keys.cloned(),
+        ..RepositoryOptions::new(s3, reserve)
+    })
 }
 
 /// Prints the spans for `kvs dump list`. They come before the archives, so that the last line stays the newest archive.
-pub(super) async fn list_spans(location: &Location, s3: &S3Options, out: &mut Output) -> Result {
-    let spans = open(location, s3, ReserveGuard::default())?.spans().await;
+pub(super) async fn list_spans(
+    location: &Location,
+    s3: &S3Options,
+    keys: Option<&KeyFile>,
+    out: &mut Output,
+) -> Result {
+    let spans = open(location, s3, keys, ReserveGuard::default())?.spans().await;
     // The archives are usable without the log.
     let spans = spans.unwrap_or_else(|error| {
         let error = one_line(&shipping_failure(error));

@@ -13,7 +13,7 @@ use kvs_transfer::location::{LocalArchive, shipping_failure};
 
 use crate::cli::args::RestoreArgs;
 use crate::cli::args::point_in_time::{ReplayArgs, UntilArg};
-use crate::cli::commands::backups::{check_destination, report, send};
+use crate::cli::commands::backups::{check_destination, report, send, stage};
 use crate::cli::commands::restore::{
     Prepared, needs_confirmation, precise, records_note, unless_stopped,
 };
@@ -23,16 +23,13 @@ use crate::signals::Signals;
 /// `kvs dump replay`
 pub(crate) async fn run(args: ReplayArgs, target: &Target, out: &mut Output) -> Result {
     let ReplayArgs { until, backup, archive } = args;
-    let (s3, is_json) = (backup.s3.options(), out.is_json());
+    let (s3, keys, is_json) = (backup.s3.options(), backup.keys.checked()?, out.is_json());
     check_destination(&archive, &s3)?;
     let mut signals = Signals::new()?;
-    let (local, is_in_place) = match LocalArchive::in_place(&archive) {
-        Some(file) => (file, true),
-        None => (LocalArchive::temporary(&archive)?.1, false),
-    };
+    let (local, is_in_place) = stage(&archive, keys, is_json)?;
     let replayed = async {
         let reserve = target.reserve_guard().await;
-        let repository = super::open(&backup.location, &s3, reserve).map_err(unchanged)?;
+        let repository = super::open(&backup.location, &s3, keys, reserve).map_err(unchanged)?;
         let point = locate(&repository, backup.cluster.as_deref(), until, is_json).await?;
         replay(&repository, &point, &local, reserve, is_json).await
     };
@@ -41,7 +38,7 @@ pub(crate) async fn run(args: ReplayArgs, target: &Target, out: &mut Output) -> 
         let stop = async {
             signals.next().await;
         };
-        send(&local, &archive, &s3, stop, is_json).await?;
+        send(&local, &archive, &s3, keys, target.reserve_guard().await, stop, is_json).await?;
     }
     let text = format!(
         "saved {} rows, as of {}\nreplayed: {} log entries from {} segments, onto {}\n{}",
@@ -62,13 +59,13 @@ pub(crate) async fn prepare_load(
     target: &Target,
     is_json: bool,
 ) -> Result<Prepared> {
-    let location = &args.archive.location;
+    let (location, keys) = (&args.archive.location, args.archive.keys.checked()?);
     let reserve = match target.connect.is_empty() {
         true => ReserveGuard::default(),
         false => target.open().await?.reserve_guard().await.unwrap_or_default(),
     };
     let repository =
-        super::open(location, &args.archive.s3.options(), reserve).map_err(unchanged)?;
+        super::open(location, &args.archive.s3.options(), keys, reserve).map_err(unchanged)?;
     let point = locate(&repository, args.cluster.as_deref(), until, is_json).await?;
     if args.replace && !args.delete_current_data {
         let details =

@@ -1,0 +1,32 @@
+//! Stands in for encryption in a build without the `s3` feature. A key is refused, so that nothing is written unencrypted.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::PathBuf;
+
+use kvs_frontend::error::{Failure, Result};
+
+use crate::location::Payload;
+
+const PROBLEM: &str = "encrypted backups need a build with the `server` feature";
+
+/// A key file, which this build can't read.
+#[derive(Clone, Debug)]
+pub struct KeyFile;
+
+impl KeyFile {
+    pub fn new(_: PathBuf) -> Self {
+        Self
+    }
+
+    pub fn check(&self) -> Result<String> {
+        Err(Failure::Refused(PROBLEM.to_owned()))
+    }
+
+    pub(in crate::location) fn encrypt(&self, _: Payload) -> io::Result<Payload> {
+        Err(io::Error::new(ErrorKind::Unsupported, PROBLEM))
+    }
+}
+
+pub(super) fn decrypt(_: Option<&KeyFile>, _: impl Read, _: &mut impl Write) -> io::Result<()> {
+    Err(io::Error::new(ErrorKind::Unsupported, PROBLEM))
+}

@@ -1,0 +1,69 @@
+//! Encryption of archives and segments in the [age](https://age-encryption.org/v1) format.
+//!
+//! An encrypted object is an ordinary age file whose plaintext is the unencrypted object. It is recognized by its first
+//! bytes, whatever its name.
+//!
+//! - `key_file`: the keys, and their rotation. `keys`: the syntax of their file. `stream`: encrypts and decrypts.
+//! - `disabled`: stands in for them in a build without the `s3` feature.
+
+#[cfg(not(feature = "s3"))]
+mod disabled;
+#[cfg(feature = "s3")]
+mod key_file;
+#[cfg(feature = "s3")]
+mod keys;
+#[cfg(feature = "s3")]
+mod stream;
+#[cfg(all(test, feature = "s3"))]
+mod tests;
+
+use std::fs::File;
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use kvs::GuardedFile;
+
+use super::local::{COPY_BUFFER_BYTES, detached};
+#[cfg(not(feature = "s3"))]
+pub use disabled::KeyFile;
+#[cfg(not(feature = "s3"))]
+use disabled::decrypt;
+#[cfg(feature = "s3")]
+pub use key_file::KeyFile;
+#[cfg(feature = "s3")]
+pub(super) use stream::{decrypt, encrypted_size_max};
+
+/// The start of every age file.
+const MAGIC: &[u8] = b"age-encryption.org/";
+
+/// Returns whether an object that starts with `bytes` is encrypted.
+pub(super) fn is_encrypted(bytes: &[u8]) -> bool {
+    bytes.starts_with(MAGIC)
+}
+
+/// Opens the regular file at `path` if it is encrypted. A file that can't be read is left to the archive's reader.
+pub(super) async fn open_if_encrypted(path: &Path) -> io::Result<Option<File>> {
+    let path = path.to_owned();
+    let open = move || {
+        let file = File::open(Some(path).filter(|it| it.is_file())?).ok()?;
+        let mut start = [0; MAGIC.len()];
+        file.read_exact_at(&mut start, 0).ok()?;
+        is_encrypted(&start).then_some(file)
+    };
+    detached(move || Ok(open())).await
+}
+
+/// Decrypts `input` into a file. The errors are those of `decrypt`.
+pub(super) async fn decrypt_to_file(
+    keys: Option<KeyFile>,
+    input: File,
+    output: GuardedFile,
+) -> io::Result<()> {
+    detached(move || {
+        let mut output = BufWriter::with_capacity(COPY_BUFFER_BYTES, output);
+        decrypt(keys.as_ref(), input, &mut output)?;
+        output.flush()
+    })
+    .await
+}

@@ -1,0 +1,144 @@
+//! Encrypts and decrypts streams. All calls block.
+
+use std::collections::VecDeque;
+use std::io::{self, BufReader, ErrorKind, Read, Write};
+use std::sync::Arc;
+
+use age::stream::StreamWriter;
+use age::{DecryptError, Decryptor, Encryptor, Identity, Recipient};
+use kvs_frontend::message::one_line;
+use parking_lot::Mutex;
+
+use super::KeyFile;
+use crate::location::Payload;
+
+/// The format adds a tag to each chunk of this size. An empty payload has one chunk.
+const CHUNK_BYTES: usize = 64 << 10;
+const TAG_BYTES: u64 = 16;
+/// The maximum size of a header, which the library doesn't limit. Ours has under 2 KiB.
+const HEADER_BYTES_MAX: u64 = 32 << 10;
+
+/// Returns an upper bound for the size of an encrypted object.
+pub(in crate::location) fn encrypted_size_max(plain_size: u64) -> u64 {
+    plain_size.saturating_add(HEADER_BYTES_MAX + size_of_tags(plain_size))
+}
+
+fn size_of_tags(plain_size: u64) -> u64 {
+    plain_size.div_ceil(CHUNK_BYTES as u64).max(1) * TAG_BYTES
+}
+
+impl KeyFile {
+    /// Returns a payload that encrypts `plain` to the first key while it is read.
+    pub(in crate::location) fn encrypt(&self, plain: Payload) -> io::Result<Payload> {
+        let keys = self.keys().map_err(|failure| denied(one_line(&failure)))?;
+        let recipients = keys.first.file.to_recipients().map_err(io::Error::other)?;
+        let encryptor =
+            Encryptor::with_recipients(recipients.iter().map(|it| &**it as &dyn Recipient));
+        let output = Queue::default();
+        let writer = encryptor.map_err(io::Error::other)?.wrap_output(output.clone())?;
+        let size = output.size() as u64 + plain.size + size_of_tags(plain.size);
+        let reader = Encrypting {
+            plain: plain.reader,
+            chunk: vec![0; CHUNK_BYTES],
+            writer: Some(writer),
+            output,
+        };
+        Ok(Payload { size, reader: Box::new(reader) })
+    }
+}
+
+/// Turns the library's writer into a reader. It holds at most two chunks of output.
+struct Encrypting {
+    plain: Box<dyn Read + Send>,
+    chunk: Vec<u8>,
+    /// `None` once `plain` is exhausted.
+    writer: Option<StreamWriter<Queue>>,
+    output: Queue,
+}
+
+impl Read for Encrypting {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.output.size() == 0
+            && let Some(writer) = &mut self.writer
+        {
+            let count = self.plain.read(&mut self.chunk)?;
+            writer.write_all(self.chunk.get(..count).unwrap_or_default())?;
+            if count == 0 {
+                self.writer.take().map(StreamWriter::finish).transpose()?;
+            }
+        }
+        self.output.0.lock().read(buffer)
+    }
+}
+
+/// Bytes that are written through one clone, and read through another.
+#[derive(Clone, Default)]
+struct Queue(Arc<Mutex<VecDeque<u8>>>);
+
+impl Queue {
+    fn size(&self) -> usize {
+        self.0.lock().len()
+    }
+}
+
+impl Write for Queue {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Decrypts `input` to `output`. The caller names the object in an error.
+///
+/// # Errors
+/// [`ErrorKind::InvalidData`] if the object is damaged, and [`ErrorKind::PermissionDenied`] if no key fits. An altered byte in
+/// the header's wrapped key can't be told from a wrong key.
+pub(in crate::location) fn decrypt(
+    key_file: Option<&KeyFile>,
+    mut input: impl Read,
+    output: &mut impl Write,
+) -> io::Result<()> {
+    let mut head = Vec::new();
+    input.by_ref().take(HEADER_BYTES_MAX).read_to_end(&mut head)?;
+    let bad_header = || damaged("the encryption header is truncated or damaged");
+    if Decryptor::new_buffered(head.as_slice()).is_err() {
+        return Err(bad_header());
+    }
+    let key_file = key_file.ok_or_else(|| {
+        denied(
+            "it is encrypted, and no key is set; pass the file with its key in --backup-key-file"
+                .to_owned(),
+        )
+    })?;
+    let keys = key_file.keys().map_err(|it| {
+        denied(format!("it is encrypted, and the keys are unusable: {}", one_line(&it)))
+    })?;
+    let identities = keys.iter().map(|key| &*key.identity as &dyn Identity);
+    let decryptor = Decryptor::new_buffered(head.as_slice().chain(BufReader::new(input)));
+    let mut plain = decryptor.and_then(|it| it.decrypt(identities)).map_err(|error| match error {
+        DecryptError::NoMatchingKeys => denied(format!(
+            "it is encrypted to another key than those in {} ({}); append its key to that file. If that key is already \
+             there, the header is damaged; put back an intact copy",
+            key_file.path().display(),
+            keys.names()
+        )),
+        _ => bad_header(),
+    })?;
+    io::copy(&mut plain, output).map(drop).map_err(|error| match error.kind() {
+        ErrorKind::InvalidData | ErrorKind::UnexpectedEof => {
+            damaged("the encrypted data is truncated or damaged")
+        }
+        _ => error,
+    })
+}
+
+fn denied(problem: String) -> io::Error {
+    io::Error::new(ErrorKind::PermissionDenied, problem)
+}
+
+fn damaged(problem: &'static str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, problem)
+}

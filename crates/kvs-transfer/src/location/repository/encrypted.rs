@@ -1,0 +1,175 @@
+//! Encrypts the segments of a storage, and decrypts whatever it reads.
+//!
+//! The other small objects hold no user data, and stay unencrypted, so that retention needs no key. Archives are encrypted
+//! before they are stored. A storage without a key is wrapped too, so that it doesn't take an encrypted object for damage.
+
+use std::io::{self, ErrorKind};
+
+use async_trait::async_trait;
+use kvs::archive::shipping::{LocalFile, Storage};
+use kvs::env::blocking;
+
+use super::Condition;
+use super::staging::Staging;
+use crate::location::encryption::{self, KeyFile};
+
+const SEGMENT_SUFFIX: &str = ".segment";
+
+pub(super) struct Encrypted {
+    pub(super) inner: Box<dyn Storage>,
+    pub(super) keys: Option<KeyFile>,
+    pub(super) may_encrypt: Condition,
+    pub(super) staging: Staging,
+}
+
+impl Encrypted {
+    /// Returns the bytes to store for an object.
+    async fn seal(&self, name: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+        let Some(keys) = self.keys.clone().filter(|_| name.ends_with(SEGMENT_SUFFIX)) else {
+            return Ok(bytes);
+        };
+        if !(self.may_encrypt)() {
+            let problem = "encrypted segments need feature level 5; upgrade all nodes and standbys, and run `kvs ring upgrade`";
+            return Err(io::Error::new(ErrorKind::Unsupported, problem));
+        }
+        blocking(move || -> io::Result<Vec<u8>> {
+            let mut encrypted = Vec::new();
+            keys.encrypt(bytes.into())?.copy_to(&mut encrypted)?;
+            Ok(encrypted)
+        })
+        .await
+    }
+}
+
+#[async_trait]
+impl Storage for Encrypted {
+    fn describe(&self, name: &str) -> String {
+        self.inner.describe(name)
+    }
+
+    async fn create(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
+        let bytes = self.seal(name, bytes).await?;
+        self.inner.create(name, bytes).await
+    }
+
+    async fn replace(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
+        let bytes = self.seal(name, bytes).await?;
+        self.inner.replace(name, bytes).await
+    }
+
+    async fn read(&self, name: &str, bytes_max: u64) -> io::Result<Option<Vec<u8>>> {
+        let stored = self.inner.read(name, encryption::encrypted_size_max(bytes_max)).await?;
+        let Some(mut bytes) = stored else { return Ok(None) };
+        if encryption::is_encrypted(&bytes) {
+            let (keys, encrypted) = (self.keys.clone(), bytes);
+            let decrypted = blocking(move || {
+                let mut plain = Vec::with_capacity(encrypted.len());
+                encryption::decrypt(keys.as_ref(), encrypted.as_slice(), &mut plain).map(|()| plain)
+            });
+            bytes = decrypted.await?;
+        }
+        if bytes.len() as u64 > bytes_max {
+            return Err(io::Error::other(format!("the object exceeds {bytes_max} bytes")));
+        }
+        Ok(Some(bytes))
+    }
+
+    async fn list(&self, dir: &str, after: &str) -> io::Result<Vec<String>> {
+        self.inner.list(dir, after).await
+    }
+
+    async fn list_until(&self, dir: &str, after: &str, last: &str) -> io::Result<Vec<String>> {
+        self.inner.list_until(dir, after, last).await
+    }
+
+    async fn exists(&self, name: &str) -> io::Result<bool> {
+        self.inner.exists(name).await
+    }
+
+    async fn delete(&self, dir: &str, files: Vec<String>) -> io::Result<()> {
+        self.inner.delete(dir, files).await
+    }
+
+    async fn fetch(&self, name: &str) -> io::Result<LocalFile> {
+        let stored = self.inner.fetch(name).await?;
+        let encrypted = encryption::open_if_encrypted((*stored).as_ref()).await?;
+        let Some(encrypted) = encrypted else { return Ok(stored) };
+        let (archive, output) = self.staging.create().await?;
+        encryption::decrypt_to_file(self.keys.clone(), encrypted, output).await?;
+        Ok(Box::new(archive))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::future::pending;
+    use std::path::Path;
+    use std::sync::Arc;
+
+    use kvs::ReserveGuard;
+
+    use super::*;
+    use crate::location::repository::{Directory, Reserve};
+    use crate::location::{Location, Payload, S3Options};
+
+    /// Returns a storage in `dir` that uses the key file `key` there, and creates that file if necessary.
+    fn storage(dir: &Path, key: Option<&str>, may_encrypt: bool) -> Encrypted {
+        let reserve: Reserve = Arc::new(ReserveGuard::default);
+        let key = key.map(|name| dir.join(name));
+        if let Some(path) = key.as_ref().filter(|it| !it.exists()) {
+            KeyFile::generate(path).unwrap();
+        }
+        Encrypted {
+            inner: Box::new(Directory::new(dir.join("backups"), reserve.clone())),
+            keys: key.map(KeyFile::new),
+            may_encrypt: Arc::new(move || may_encrypt),
+            staging: Staging::new(Some(dir.join("staging")), reserve),
+        }
+    }
+
+    #[tokio::test]
+    async fn only_segments_are_encrypted_and_earlier_ones_stay_readable() {
+        let dir = tempfile::tempdir().unwrap();
+        let [plain, keyed, wrong] =
+            [None, Some("key"), Some("wrong")].map(|it| storage(dir.path(), it, true));
+        for (writer, name) in [(&plain, "1.segment"), (&keyed, "2.segment"), (&keyed, "2.base")] {
+            assert!(writer.create(name, b"data".to_vec()).await.unwrap());
+            assert_eq!(keyed.read(name, 4).await.unwrap().unwrap(), b"data");
+            assert_eq!(keyed.read(name, 3).await.unwrap_err().kind(), ErrorKind::Other);
+            for reader in [&plain, &wrong] {
+                let error = reader.read(name, 4).await.err().map(|it| it.kind());
+                assert_eq!(error, (name == "2.segment").then_some(ErrorKind::PermissionDenied));
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn nothing_is_written_while_a_member_cannot_decrypt() {
+        let dir = tempfile::tempdir().unwrap();
+        let storage = storage(dir.path(), Some("key"), false);
+        let error = storage.create("1.segment", Vec::new()).await.unwrap_err();
+        assert!(error.to_string().contains("kvs ring upgrade"), "{error}");
+        assert!(!storage.exists("1.segment").await.unwrap());
+    }
+
+    #[tokio::test]
+    async fn an_archive_is_decrypted_outside_the_storage() {
+        let dir = tempfile::tempdir().unwrap();
+        let storage = storage(dir.path(), Some("key"), true);
+        let (zip, stored) = (dir.path().join("a.zip"), dir.path().join("backups/a.zip.age"));
+        fs::write(&zip, "rows").unwrap();
+        let payload = Payload::open(&zip, storage.keys.as_ref()).await.unwrap();
+        let to = Location::Path(stored.clone());
+        to.send(payload, &S3Options::default(), ReserveGuard::default(), pending()).await.unwrap();
+
+        let fetched = storage.fetch("a.zip.age").await.unwrap();
+        assert_eq!(fs::read((*fetched).as_ref()).unwrap(), b"rows");
+        assert_eq!(storage.list("", "").await.unwrap(), ["a.zip.age"]);
+        drop(fetched);
+        let bytes = fs::read(&stored).unwrap();
+        fs::write(&stored, &bytes[..bytes.len() - 1]).unwrap();
+        assert_eq!(storage.fetch("a.zip.age").await.err().unwrap().kind(), ErrorKind::InvalidData);
+        assert_eq!(fs::read_dir(dir.path().join("staging")).unwrap().count(), 0);
+    }
+}
