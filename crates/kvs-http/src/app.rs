@@ -13,7 +13,7 @@ use kvs_frontend::parse::id_window::IdWindow;
 use kvs_frontend::port::command_line::CommandLineSlot;
 use kvs_frontend::status::Node;
 use kvs_frontend::status::diagnostics::Diagnostics;
-use kvs_transfer::location::{Location, S3Options};
+use kvs_transfer::location::{KeyFile, Location, S3Options};
 use tokio::sync::Semaphore;
 
 use super::events::{STREAMS_DEFAULT, Streams};
@@ -38,7 +38,7 @@ pub(crate) struct AppState {
     /// The directory of backup archives.
     pub(super) archives: Arc<Path>,
     /// The destination of scheduled backups, unless that is a command.
-    pub(super) backups: Option<Arc<(Location, S3Options)>>,
+    pub(super) backups: Option<Arc<(Location, S3Options, Option<KeyFile>)>>,
     pub(super) budget: MemoryBudget,
     pub(super) responses: Responses,
     /// A permit for each [transfer](super::transfer).

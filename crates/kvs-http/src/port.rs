@@ -12,7 +12,7 @@ use kvs_frontend::access::tls::Tls;
 use kvs_frontend::port::{Shared, id_window};
 use kvs_frontend::status::Member;
 use kvs_frontend::{Security, ServeError};
-use kvs_transfer::location::{Location, S3Options};
+use kvs_transfer::location::{KeyFile, Location, S3Options};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -101,7 +101,7 @@ pub fn serve_shared(
     address: SocketAddr,
     shared: &Shared,
     options: Options,
-    backups: Option<(Location, S3Options)>,
+    backups: Option<(Location, S3Options, Option<KeyFile>)>,
 ) -> Result<Listening, ServeError> {
     ServeError::ensure(options.max_connections > 0, "max_connections", "must be at least 1")?;
     let streams_max = share_of_open_files("event streams", options.max_streams, 5);
