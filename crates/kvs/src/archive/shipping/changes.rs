@@ -10,8 +10,9 @@ use kvs_rng::log::Writes;
 use serde::Serialize;
 
 use super::error::{Result, ShippingError};
-use super::format::SegmentId;
-use super::repository::{Chain, Repository, check_one_cluster, describe};
+use super::format::{Segment, SegmentId};
+use super::locate::{Chain, Selector, describe};
+use super::repository::Repository;
 use crate::shipped_records::FLUSHES;
 
 /// The number of changes that are sorted together. A round with more is listed in several sorted parts.
@@ -20,8 +21,8 @@ const SORTED_MAX: usize = 200_000;
 /// Selects the changes to list. Flushes are always listed.
 #[derive(Clone, Debug)]
 pub struct ChangeFilter {
-    /// Needed if the backups of several clusters have these times.
-    pub cluster: Option<String>,
+    /// Whose changes are listed.
+    pub selector: Selector,
     /// Milliseconds since 1970 UTC.
     pub times: RangeInclusive<u64>,
     /// The database of the keys, or `None` for all.
@@ -66,7 +67,7 @@ impl Repository {
         each: &mut (dyn FnMut(Change) -> ControlFlow<()> + Send),
     ) -> Result<()> {
         let (since_ms, until_ms) = filter.times.clone().into_inner();
-        let mut chains = self.chains(filter.cluster.as_deref(), None).await?;
+        let mut chains = self.select(&filter.selector, until_ms, None).await?.chains;
         let spans = describe(&chains);
         chains.retain(|chain| chain.span.from_ms <= until_ms && since_ms <= chain.span.until_ms);
         if chains.is_empty() {
@@ -75,11 +76,11 @@ impl Repository {
                 spans,
             });
         }
-        check_one_cluster(&chains)?;
         for chain in chains {
+            let after = self.last_before(&chain, since_ms).await?;
             let (mut segments, mut found) =
-                (self.segments(self.last_before(&chain, since_ms).await?, None), Vec::new());
-            while let Some((header, runs)) = segments.try_next().await? {
+                (self.segments(after, chain.last.number, None), Vec::new());
+            while let Some((Segment { header, .. }, runs)) = segments.try_next().await? {
                 for entry in runs
                     .iter()
                     .flat_map(|run| &run.entries)

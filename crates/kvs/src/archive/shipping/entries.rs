@@ -1,36 +1,51 @@
 //! Reads the entries of a chain in order.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
-use futures_util::stream::{self, BoxStream, StreamExt};
+use futures_util::FutureExt;
+use futures_util::stream::{self, BoxStream, FuturesOrdered, StreamExt};
 use kvs_core::env::blocking;
-use kvs_core::{Key, Result as DbaResult};
 use kvs_rng::hash::Bucket;
 use kvs_rng::log::Writes;
 use kvs_rng::log::shipping::{Offsets, Run};
 
 use super::error::Result;
-use super::format::{Checksum, Header, Segment, SegmentId};
+use super::format::{Checksum, Segment, SegmentId};
 use super::repository::Repository;
-use super::unfinished::{Markers, markers_in};
-use crate::chunks;
 
-/// The number of segments that are downloaded concurrently.
-const READ_AHEAD: usize = 4;
+/// The limits for the number of concurrent downloads. Within them, about [`READ_AHEAD_BYTES`] are in flight.
+const READ_AHEAD: RangeInclusive<usize> = 4..=32;
+const READ_AHEAD_BYTES: usize = 16 << 20;
 
 impl Repository {
-    /// Streams the segments that follow `after`, which has the checksum `previous` if that is known. The caller decides where to
-    /// stop, so the end of the chain is reported as a missing segment.
+    /// Downloads segments concurrently, and returns them in order.
+    pub(super) fn download<'a>(
+        &'a self,
+        ids: impl Iterator<Item = SegmentId> + Send + 'a,
+    ) -> BoxStream<'a, Result<Segment>> {
+        let read = move |id| async move { self.existing_segment(&id).await }.boxed();
+        let start = (ids.map(read), FuturesOrdered::new(), READ_AHEAD_BYTES);
+        let stream = stream::unfold(start, |(mut reads, mut running, recent_bytes)| async move {
+            let wanted =
+                (READ_AHEAD_BYTES / recent_bytes).clamp(*READ_AHEAD.start(), *READ_AHEAD.end());
+            running.extend(reads.by_ref().take(wanted.saturating_sub(running.len())));
+            let segment: Result<Segment> = running.next().await?;
+            let bytes = segment.as_ref().map_or(0, Segment::size).max(recent_bytes / 2).max(1);
+            Some((segment, (reads, running, bytes)))
+        });
+        stream.boxed()
+    }
+
+    /// Streams the segments that follow `after` up to the number `last`. `previous` is the checksum of `after`, if that is known.
     pub(super) fn segments(
         &self,
         after: SegmentId,
+        last: u64,
         mut previous: Option<Checksum>,
-    ) -> BoxStream<'_, Result<(Header, Vec<Run>)>> {
-        let read = stream::iter(after.next().number..u64::MAX).map(move |number| {
-            let id = after.at(number);
-            async move { self.existing_segment(&id).await }
-        });
-        let linked = read.buffered(READ_AHEAD).map(move |segment| {
+    ) -> BoxStream<'_, Result<(Segment, Vec<Run>)>> {
+        let ids = (after.next().number..=last).map(move |number| after.at(number));
+        let linked = self.download(ids).map(move |segment| {
             let segment = segment?;
             self.check_link(&mut previous, &segment).map(|()| segment)
         });
@@ -52,18 +67,11 @@ impl Repository {
         Ok(())
     }
 
-    /// Returns a segment with its markers.
-    pub(super) async fn markers(&self, segment: Segment) -> Result<(Segment, Markers)> {
+    /// Decodes the entries of a segment.
+    pub(super) async fn entries(&self, segment: Segment) -> Result<(Segment, Vec<Run>)> {
         let (runs, segment) = blocking(move || (segment.runs(), segment)).await;
         let runs = runs.map_err(|problem| self.unusable(&segment.header.id.name(), problem))?;
-        Ok((segment, markers_in(&runs)?))
-    }
-
-    /// Decodes the entries of a segment.
-    pub(super) async fn entries(&self, segment: Segment) -> Result<(Header, Vec<Run>)> {
-        let (runs, header) = blocking(move || (segment.runs(), segment.header)).await;
-        let runs = runs.map_err(|problem| self.unusable(&header.id.name(), problem))?;
-        Ok((header, runs))
+        Ok((segment, runs))
     }
 }
 
@@ -95,19 +103,4 @@ impl Cut {
         }
         entries.into_iter().filter_map(|entry| Some((entry.offset.seq, entry.writes?)))
     }
-}
-
-/// Calls `each` with the key and the value of each chunk that `writes` store or delete.
-pub(super) fn for_each_chunk(
-    writes: &Writes,
-    mut each: impl FnMut(Key, Option<&[u8]>),
-) -> DbaResult<()> {
-    let Some(records) = writes.records() else { return Ok(()) };
-    let partition = records.entity()?;
-    records.for_each(|clustering, value| {
-        let key = Key::new(partition, clustering);
-        if chunks::name(&key).is_some() {
-            each(key, value);
-        }
-    })
 }

@@ -52,6 +52,14 @@ pub enum ShippingError {
         /// Their spans.
         spans: String,
     },
+    /// The caller has to name a chain.
+    #[error("{0}; choose a side with --chain, or settle the fork with `kvs dump resolve`")]
+    Forked(String),
+    /// This node doesn't reach the destination that the others do.
+    #[error(
+        "{0} lacks the backup that other nodes see there; mount the same directory on all nodes"
+    )]
+    NotShared(String),
     /// The ring's state doesn't allow the request. The text says what to do.
     #[error("{0}")]
     Refused(String),

@@ -1,9 +1,12 @@
 //! The names and the bytes of the objects of a continuous backup.
 //!
 //! ```text
-//! log/CLUSTER/CHAIN-NUMBER.segment             "kvslog", 01, Header, deflated runs of entries, BLAKE3
-//! log/bases/CLUSTER-CHAIN-NUMBER-TIME.base     "kvslog", 01, Base, BLAKE3
+//! log/CLUSTER/CHAIN-NUMBER.segment             "kvslog", 02, Header, Extension, deflated runs of entries, BLAKE3
+//! log/CLUSTER/CHAIN.watermark                  "kvslog", 02, Header, Extension, BLAKE3
+//! log/bases/CLUSTER-CHAIN-NUMBER-TIME.base     "kvslog", 02, Base, Extension, BLAKE3
 //! ```
+//!
+//! Below feature level 5, a ring writes version 1, which has no extension and no watermark.
 
 use std::io::{Read, Write};
 
@@ -18,7 +21,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &[u8] = b"kvslog";
-const VERSION: u8 = 1;
 /// The number of hex digits of a cluster's id, as in the names of scheduled backups.
 const ID_DIGITS: usize = 12;
 
@@ -26,6 +28,8 @@ const ID_DIGITS: usize = 12;
 pub(super) const SEGMENT_BYTES: usize = 4 << 20;
 /// The maximum size of an object, and of its entries. The largest entry has 24 MiB.
 pub(super) const BYTES_MAX: u64 = 48 << 20;
+/// The usual time between the write of a record and its copy in the log.
+const COPY_DELAY_MS: u64 = 1_000;
 /// The directory of the [`Base`]s of all clusters.
 pub(super) const BASES: &str = "log/bases";
 
@@ -78,6 +82,16 @@ impl SegmentId {
 
     pub(super) fn name(&self) -> String {
         format!("{}/{}", self.dir(), self.file())
+    }
+
+    /// Returns the file of the chain's watermark, which an idle ring overwrites instead of storing empty segments. Its
+    /// header has the id of the last segment, that segment's checksum, and no offsets.
+    pub(super) fn watermark_file(&self) -> String {
+        format!("{:06}.watermark", self.chain)
+    }
+
+    pub(super) fn watermark_name(&self) -> String {
+        format!("{}/{}", self.dir(), self.watermark_file())
     }
 
     /// Parses the name of a file in the same directory.
@@ -150,9 +164,24 @@ pub(super) struct Header {
     pub(super) offsets: Offsets,
 }
 
+/// What version 2 adds to a header.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Extension {
+    /// The ring's feature level, which a standby needs too.
+    pub(super) level: u16,
+    /// A random number that identifies the process that wrote the object.
+    pub(super) writer: u64,
+    /// The chain up to here has all writes of records before this time.
+    pub(super) records_ms: u64,
+    /// When the writer means to store its next object.
+    pub(super) due_ms: u64,
+}
+
 /// An object whose checksum is verified.
 pub(super) struct Object<H> {
     pub(super) header: H,
+    /// `None` in version 1, whose chain has no copies of records.
+    pub(super) extension: Option<Extension>,
     pub(super) checksum: Checksum,
     deflated: Vec<u8>,
 }
@@ -162,10 +191,14 @@ pub(super) type Segment = Object<Header>;
 /// Returns the bytes of an object, and their checksum.
 pub(super) fn encode(
     header: &impl Serialize,
+    extension: Option<Extension>,
     runs: &[Run],
 ) -> Result<(Vec<u8>, Checksum), DbaError> {
     let encode = || {
-        let mut bytes = postcard::to_io(header, [MAGIC, &[VERSION]].concat())?;
+        let mut bytes = match extension {
+            None => postcard::to_io(header, [MAGIC, &[1]].concat())?,
+            Some(extension) => postcard::to_io(&(header, extension), [MAGIC, &[2]].concat())?,
+        };
         if !runs.is_empty() {
             let mut deflated = DeflateEncoder::new(bytes, Compression::fast());
             deflated.write_all(&postcard::to_stdvec(runs)?)?;
@@ -184,14 +217,30 @@ pub(super) fn decode<H: DeserializeOwned>(bytes: &[u8]) -> Result<Object<H>, Str
         .split_last_chunk()
         .filter(|(content, checksum)| blake3::hash(content).as_bytes() == *checksum);
     let (content, checksum) = intact.ok_or_else(|| damaged("its checksum is wrong"))?;
-    let Some([VERSION, body @ ..]) = content.strip_prefix(MAGIC) else {
+    let Some([version @ (1 | 2), body @ ..]) = content.strip_prefix(MAGIC) else {
         return Err("needs a newer release of kvs".to_owned());
     };
-    let (header, deflated) = postcard::take_from_bytes(body).map_err(damaged)?;
-    Ok(Object { header, checksum: *checksum, deflated: deflated.to_vec() })
+    let (header, rest) = postcard::take_from_bytes(body).map_err(damaged)?;
+    let (extension, deflated) = match version {
+        1 => (None, rest),
+        _ => postcard::take_from_bytes(rest).map(|(it, rest)| (Some(it), rest)).map_err(damaged)?,
+    };
+    Ok(Object { header, extension, checksum: *checksum, deflated: deflated.to_vec() })
 }
 
 impl Segment {
+    /// Returns the time of the records once the chain is applied up to `time_ms`, which is in this segment's round.
+    pub(super) fn records_at(&self, time_ms: u64) -> Option<u64> {
+        let is_cut = time_ms < self.header.complete_ms;
+        let copied_ms = time_ms.saturating_sub(if is_cut { COPY_DELAY_MS } else { 0 });
+        self.extension.map(|it| it.records_ms.min(copied_ms))
+    }
+
+    /// Returns the size of the compressed entries.
+    pub(super) fn size(&self) -> usize {
+        self.deflated.len()
+    }
+
     /// Decodes the entries. The error is like that of [`decode`].
     pub(super) fn runs(&self) -> Result<Vec<Run>, String> {
         if self.deflated.is_empty() {
@@ -209,7 +258,7 @@ impl Segment {
     }
 }
 
-fn damaged(problem: impl ToString) -> String {
+pub(super) fn damaged(problem: impl ToString) -> String {
     format!("is damaged: {}", problem.to_string())
 }
 
@@ -245,7 +294,7 @@ mod tests {
         let deflated = [1, 9, 0, !9, !0, 1, 4, 1, 5, 6, 8, 1, 1, 3];
         let bytes =
             with_checksum(&[b"kvslog\x01\x02ab\x02\x03", &[7; 32], &[9, 1, 1, 4, 5, 6], &deflated]);
-        for bytes in [&bytes, &encode(&header, &runs).unwrap().0] {
+        for bytes in [&bytes, &encode(&header, None, &runs).unwrap().0] {
             let segment: Segment = decode(bytes).unwrap();
             assert_eq!((&segment.header, &segment.runs().unwrap()), (&header, &runs));
         }
@@ -274,5 +323,18 @@ mod tests {
             &[1, 4, 5, 6],
         ]);
         assert_eq!(decode::<Base>(&bytes).unwrap().header, base);
+    }
+
+    #[test]
+    fn version_2_is_pinned() {
+        let id = SegmentId { cluster: "ab".to_owned(), chain: 2, number: 3 };
+        assert_eq!(id.watermark_name(), "log/ab/000002.watermark");
+        let header = Header { id, complete_ms: 9, ends_round: true, ..Header::default() };
+        let extension = Some(Extension { level: 5, writer: 6, records_ms: 8, due_ms: 12 });
+        let bytes =
+            with_checksum(&[b"kvslog\x02\x02ab\x02\x03", &[0; 32], &[9, 1, 0, 5, 6, 8, 12]]);
+        assert_eq!(encode(&header, extension, &[]).unwrap().0, bytes);
+        let segment: Segment = decode(&bytes).unwrap();
+        assert_eq!((segment.header, segment.extension), (header, extension));
     }
 }

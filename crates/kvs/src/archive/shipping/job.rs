@@ -13,6 +13,7 @@ use crate::jobs::singleton::{AttemptError, Singleton, Status};
 impl AttemptError for ShippingError {
     fn hands_over(&self) -> bool {
         matches!(self, Self::Storage { cause, .. } if cause.kind() == ErrorKind::TimedOut)
+            || matches!(self, Self::NotShared(_))
     }
 }
 

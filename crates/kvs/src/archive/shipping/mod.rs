@@ -14,32 +14,41 @@
 //! the offset of each log.
 //!
 //! **The state at a time is a base, plus each bucket's entries that are stamped up to that time.** No entry is stamped before one
-//! that it depends on, so a crash could have left the same state. Records have no log, and are those of the base.
+//! that it depends on, so a crash could have left the same state. Records are copied into the logs about a second after each write.
 //!
 //! - `storage`, `format` and `repository`: the stored objects. `entries`: reads them in order.
-//! - `shipper` and `base`: write them. `retention`: deletes them.
-//! - `replay`, `changes` and `standby`: use them.
-//! - `job`: runs the shipper, or the standby's follower, on one node at a time.
+//! - `history`: which chain and cluster follows which. `positions`: what the standbys need.
+//! - `primary`: writes the objects. `retention`: deletes them. `verify`: checks them.
+//! - `locate`, `replay`, `changes` and `standby`: use them. `unfinished`: the times with partial data.
+//! - `job`: runs the shipper, or the standby's follower, on one node at a time. `state`: what they keep in the layout.
 
-mod base;
 mod changes;
 mod entries;
 mod error;
 mod format;
+mod history;
 mod job;
+mod locate;
+mod positions;
+mod primary;
 mod replay;
 mod repository;
 mod retention;
-mod shipper;
 mod standby;
+mod state;
 mod storage;
 mod unfinished;
+mod verify;
 
-pub use base::SavedBase;
 pub use changes::{Change, ChangeFilter, ChangeKind};
 pub use error::ShippingError;
+pub use locate::{RestorePoint, Selector, Span, Until};
+pub use primary::{Gap, SavedBase, Shipper, ShippingStatus, WriteStop};
 pub use replay::{ReplayProgress, Replayed};
-pub use repository::{Repository, RestorePoint, Span, Until};
-pub use shipper::{Gap, Shipper, ShippingStatus};
-pub use standby::{Promotion, Standby, StandbyConfig, StandbyPhase, StandbyStatus};
+pub use repository::Repository;
+pub use retention::{OwnBase, Retention};
+pub use standby::{
+    Fence, PromoteOptions, Promotion, Standby, StandbyConfig, StandbyPhase, StandbyStatus,
+};
 pub use storage::{LocalFile, Storage};
+pub use verify::{Report, VerifyProgress};

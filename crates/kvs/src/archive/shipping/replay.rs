@@ -21,13 +21,18 @@ use kvs_rng::hash::Bucket;
 use kvs_rng::log::Writes;
 use serde::Serialize;
 
-use super::entries::{Cut, for_each_chunk};
+use super::entries::Cut;
 use super::error::{Result, ShippingError};
-use super::repository::{Repository, RestorePoint};
+use super::format::{Base, Object};
+use super::locate::RestorePoint;
+use super::repository::Repository;
+use super::storage::LocalFile;
 use super::unfinished::{Unfinished, markers_in};
 use crate::archive::cluster::{archive_key, ring_key, to_save, without_old_results};
 use crate::archive::live_rows::LiveRows;
+use crate::archive::read::ArchiveReader;
 use crate::archive::write::ArchiveWriter;
+use crate::shipped_records::for_each_record;
 
 /// The progress of a replay, whose stages come in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,8 +50,14 @@ pub enum ReplayProgress {
 pub struct Replayed {
     /// The time of the archive's entities and files.
     pub time_ms: u64,
-    /// The time of its records, which is that of the base.
+    /// The time of its records. Below feature level 5, that is the time of the base.
     pub records_ms: u64,
+    /// The short id of the cluster.
+    pub cluster: String,
+    /// The number of the chain.
+    pub chain: u64,
+    /// What is wrong with each newer base that could not be used.
+    pub skipped_bases: Vec<String>,
     /// The path or URL of the base's archive.
     pub base: String,
     /// The number of segments that were read.
@@ -70,19 +81,22 @@ impl Repository {
         reserve: ReserveGuard,
         progress: OnProgress<'_>,
     ) -> Result<Replayed> {
-        let (base, time_ms, records_ms) =
-            (self.base(&point.base).await?, point.time_ms, point.records_ms());
+        let (time_ms, mut skipped_bases) = (point.time_ms, Vec::new());
         let mut writer = ArchiveWriter::create(path, reserve).await?;
-        (writer.began_ms, writer.records_ms) = (time_ms, Some(records_ms));
+        let (Object { header: base, extension, .. }, file, archive) =
+            self.first_intact_base(point, &mut skipped_bases).await?;
+        let base_ms = base.id.time_ms;
         let mut report = Replayed {
             time_ms,
-            records_ms,
-            base: self.0.describe(&base.archive),
+            records_ms: base_ms,
+            cluster: point.last.cluster.clone(),
+            chain: point.last.chain,
+            skipped_bases,
+            base: self.storage.describe(&base.archive),
             ..Replayed::default()
         };
         let mut rows = Rows { sorter: Sorter::keeping_last(), flushes: BTreeMap::new(), bytes: 0 };
 
-        let (file, (archive, ())) = self.archive(&base, ()).await?;
         writer.cluster_id.clone_from(&archive.cluster_id);
         let (mut pages, mut count) = (archive.all_pages(|_| {}), 0);
         while let Some(page) = pages.try_next().await? {
@@ -96,10 +110,11 @@ impl Repository {
         }
         drop((pages, file));
 
-        let (mut cut, mut segments) =
-            (Cut::new(base.offsets, time_ms), self.segments(base.id.after, Some(base.previous)));
-        let mut unfinished = Unfinished::default();
-        while let Some((header, runs)) = segments.try_next().await? {
+        let mut segments = self.segments(base.id.after, point.last.number, Some(base.previous));
+        let (mut cut, mut unfinished) = (Cut::new(base.offsets, time_ms), Unfinished::default());
+        let mut records_ms = point.records_ms;
+        while let Some((segment, runs)) = segments.try_next().await? {
+            let header = &segment.header;
             rows.check_space(reserve)?;
             unfinished.add(markers_in(&runs)?);
             unfinished.forget_before(header.complete_ms.min(time_ms));
@@ -111,8 +126,9 @@ impl Repository {
                 }
             }
             report.segments += 1;
-            progress(ReplayProgress::Segments(header.complete_ms.clamp(records_ms, time_ms)));
+            progress(ReplayProgress::Segments(header.complete_ms.clamp(base_ms, time_ms)));
             if header.complete_ms >= time_ms {
+                records_ms = segment.records_at(time_ms);
                 break;
             }
         }
@@ -120,7 +136,36 @@ impl Repository {
         if let Some(refusal) = unfinished.refusal(time_ms) {
             return Err(refusal);
         }
+        // The log has all later writes of records only if it had them when the base was saved.
+        report.records_ms = extension.and(records_ms).map_or(base_ms, |ms| ms.max(base_ms));
+        (writer.began_ms, writer.records_ms) = (time_ms, Some(report.records_ms));
         Ok(Replayed { rows: rows.write(writer, time_ms, progress).await?, ..report })
+    }
+
+    /// Opens the newest base of `point` that is intact, and adds the problems of the newer ones to `skipped`. If none is intact,
+    /// the error is that of the newest.
+    async fn first_intact_base(
+        &self,
+        point: &RestorePoint,
+        skipped: &mut Vec<String>,
+    ) -> Result<(Object<Base>, LocalFile, ArchiveReader)> {
+        let open = async |id| {
+            let base = self.base(id).await?;
+            let (file, (archive, ())) = self.archive(&base.header, ()).await?;
+            Ok((base, file, archive))
+        };
+        let newest = open(&point.base).await;
+        let Err(ShippingError::Unusable { name, problem }) = &newest else { return newest };
+        skipped.push(format!("{name} {problem}"));
+        for id in point.older_bases.iter().rev() {
+            match open(id).await {
+                Err(ShippingError::Unusable { name, problem }) => {
+                    skipped.push(format!("{name} {problem}"))
+                }
+                opened => return opened,
+            }
+        }
+        newest
     }
 }
 
@@ -157,7 +202,7 @@ impl Rows {
             let value = envelope.map(|envelope| envelope.encode()).unwrap_or_default();
             rows.push((prefixed(bucket, &key), prefixed(*flushes, &value)));
         };
-        for_each_chunk(writes, |key, value| add(archive_key(&key), value.map(Envelope::new)))?;
+        for_each_record(writes, |key, envelope| add(archive_key(&key), envelope))?;
         for part in writes.parts() {
             let name = part.entity()?;
             part.for_each(|clustering, value| {

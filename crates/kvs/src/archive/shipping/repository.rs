@@ -1,180 +1,52 @@
-//! Finds, reads and verifies the objects of the continuous backups in one storage.
+//! Reads, verifies and writes the objects of the continuous backups in one storage.
 
-use std::fmt;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_core::DbaError;
 use kvs_core::env::blocking;
-use kvs_macros::boxed;
+use parking_lot::Mutex;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::error::{Result, ShippingError, time};
-use super::format::{self, BASES, BYTES_MAX, Base, BaseId, Object, Segment, SegmentId, short_id};
+use super::error::{Result, ShippingError};
+use super::format::{
+    self, BASES, BYTES_MAX, Base, BaseId, Object, Segment, SegmentId, damaged, short_id,
+};
+use super::history::Origin;
 use super::storage::{LocalFile, Storage};
 use crate::archive::ArchiveError;
 use crate::archive::read::{ArchiveReader, Visitor, seal};
 
 /// The time limit for reading or writing a segment, and for a listing.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum size of an object that holds JSON.
+const JSON_BYTES_MAX: u64 = 64 << 10;
 
 pub(super) const MISSING: &str = "is missing";
 
 /// The continuous backups in one storage. Clones share it.
 #[derive(Clone)]
-pub struct Repository(pub(super) Arc<dyn Storage>);
-
-/// The time to restore.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Until {
-    /// The end of the latest chain that has a base.
-    Latest,
-    /// Milliseconds since 1970 UTC. Changes at exactly that time are included.
-    Time(u64),
-}
-
-/// The times that one chain can restore, including both ends.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Span {
-    /// The short id of the cluster.
-    pub cluster: String,
-    /// The time of the oldest base.
-    pub from_ms: u64,
-    /// The time up to which the last intact segment is complete.
-    pub until_ms: u64,
-}
-
-impl fmt::Display for Span {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(to, "{} to {} of cluster {}", time(self.from_ms), time(self.until_ms), self.cluster)
-    }
-}
-
-/// A time that can be restored, and the base to start from.
-#[derive(Clone, Debug)]
-pub struct RestorePoint {
-    /// The time of the entities and files.
-    pub time_ms: u64,
-    pub(super) base: BaseId,
-}
-
-impl RestorePoint {
-    /// Returns the time of the records.
-    pub fn records_ms(&self) -> u64 {
-        self.base.time_ms
-    }
-}
-
-/// A chain that has a base.
-pub(super) struct Chain {
-    pub(super) span: Span,
-    /// Oldest first.
-    pub(super) bases: Vec<BaseId>,
-    /// The last intact segment.
-    pub(super) last: SegmentId,
-    /// What is wrong with the segment after it, if there is one.
-    damage: Option<ShippingError>,
+pub struct Repository {
+    pub(super) storage: Arc<dyn Storage>,
+    /// The origins of chains that have been read, by file. They never change.
+    pub(super) origins: Arc<Mutex<BTreeMap<String, Origin>>>,
 }
 
 impl Repository {
     /// Wraps a storage, without using it.
     pub fn new(storage: Arc<dyn Storage>) -> Self {
-        Self(storage)
+        Self { storage, origins: Arc::default() }
     }
 
-    /// Returns the spans of all clusters. It reads only the end of each chain, so a replay may still find damage.
-    #[boxed]
-    pub async fn spans(&self) -> Result<Vec<Span>> {
-        match self.chains(None, None).await {
-            Err(ShippingError::NoBackup { .. }) => Ok(Vec::new()),
-            chains => Ok(chains?.into_iter().map(|chain| chain.span).collect()),
-        }
-    }
-
-    /// Checks that a time can be restored. `cluster` is needed if the backups of several clusters have that time.
-    pub async fn locate(&self, cluster: Option<&str>, until: Until) -> Result<RestorePoint> {
-        self.locate_from(cluster, until, None).await
-    }
-
-    /// Like [`locate`](Self::locate). A segment that is `known` to have been stored shortens the listing, and excludes
-    /// earlier chains.
-    #[boxed]
-    pub(super) async fn locate_from(
-        &self,
-        cluster: Option<&str>,
-        until: Until,
-        known: Option<&SegmentId>,
-    ) -> Result<RestorePoint> {
-        let mut chains = self.chains(cluster, known).await?;
-        let (spans, wanted) =
-            (describe(&chains), if let Until::Time(ms) = until { Some(ms) } else { None });
-        if let Some(ms) = wanted {
-            let is_covered =
-                chains.iter().any(|it| (it.span.from_ms..=it.span.until_ms).contains(&ms));
-            chains.retain(|it| {
-                it.span.from_ms <= ms
-                    && (ms <= it.span.until_ms || !is_covered && it.damage.is_some())
-            });
-        }
-        check_one_cluster(&chains)?;
-        let outside = ShippingError::OutsideSpan { time_ms: wanted.unwrap_or_default(), spans };
-        let Some(Chain { span, bases, damage, .. }) = chains.pop() else { return Err(outside) };
-        if let Some(damage) = damage.filter(|_| wanted.is_none_or(|ms| ms > span.until_ms)) {
-            return Err(damage);
-        }
-        let time_ms = wanted.unwrap_or(span.until_ms);
-        let base = bases.into_iter().rfind(|base| base.time_ms <= time_ms).ok_or(outside)?;
-        Ok(RestorePoint { time_ms, base })
-    }
-
-    /// Returns the chains of one cluster or of all, oldest first. There is at least one.
-    pub(super) async fn chains(
-        &self,
-        cluster: Option<&str>,
-        known: Option<&SegmentId>,
-    ) -> Result<Vec<Chain>> {
-        let (bases, mut chains) = (self.bases(cluster).await?, Vec::new());
-        for bases in bases.chunk_by(|one, next| one.after.is_in_chain_of(&next.after)) {
-            let (Some(oldest), Some(newest)) = (bases.first(), bases.last()) else { continue };
-            if known.is_some_and(|it| {
-                it.cluster == newest.after.cluster && it.chain > newest.after.chain
-            }) {
-                continue;
-            }
-            let known =
-                known.filter(|it| it.is_in_chain_of(&newest.after)).map_or(0, |it| it.number);
-            // A base is published only after the segment that follows it.
-            let first = newest.after.next();
-            let from = first.at(first.number.max(known));
-            let mut last = self.last_after(&from).await?.unwrap_or(from);
-            let (mut until_ms, mut damage) = (newest.time_ms, None);
-            while last >= first {
-                match self.existing_segment(&last).await {
-                    Ok(segment) => {
-                        until_ms = until_ms.max(segment.header.complete_ms);
-                        break;
-                    }
-                    Err(error @ ShippingError::Unusable { .. }) => damage = Some(error),
-                    Err(error) => return Err(error),
-                }
-                let earlier =
-                    self.segments_after(&newest.after).await?.into_iter().rfind(|it| *it < last);
-                last = earlier.unwrap_or_else(|| newest.after.clone());
-            }
-            let span = Span { cluster: last.cluster.clone(), from_ms: oldest.time_ms, until_ms };
-            chains.push(Chain { span, bases: bases.to_vec(), last, damage });
-        }
-        if chains.is_empty() {
-            return Err(ShippingError::NoBackup {
-                location: self.0.describe(""),
-                cluster: cluster.map(str::to_owned),
-            });
-        }
-        Ok(chains)
+    /// Returns the path or URL of the storage.
+    pub(super) fn location(&self) -> String {
+        self.storage.describe("")
     }
 
     /// Lists the bases of one cluster or of all, in order.
@@ -189,7 +61,8 @@ impl Repository {
     /// Returns the last segment of a chain, if it comes after `id`.
     pub(super) async fn last_after(&self, id: &SegmentId) -> Result<Option<SegmentId>> {
         let (dir, end) = (id.dir(), id.at(u64::MAX));
-        let files = self.timed(&dir, self.0.list_until(&dir, &id.file(), &end.file())).await?;
+        let files =
+            self.timed(&dir, self.storage.list_until(&dir, &id.file(), &end.file())).await?;
         Ok(files.iter().filter_map(|file| id.sibling(file)).max())
     }
 
@@ -212,10 +85,27 @@ impl Repository {
         self.segment(id).await?.ok_or_else(|| self.unusable(&id.name(), MISSING))
     }
 
-    pub(super) async fn base(&self, id: &BaseId) -> Result<Base> {
-        let base: Base =
-            self.read(&id.name()).await?.ok_or_else(|| self.unusable(&id.name(), MISSING))?.header;
-        self.check_id(&id.name(), &id.after, &base.id.after)?;
+    /// Reads the chain's watermark, if it follows the segment `id`. A damaged one only shortens the span.
+    pub(super) async fn watermark(&self, id: &SegmentId) -> Result<Option<Segment>> {
+        let watermark: Option<Segment> = intact(self.read(&id.watermark_name()).await)?.flatten();
+        Ok(watermark.filter(|it| it.header.id == *id))
+    }
+
+    /// Reads the watermark that extends `segment`, if there is one.
+    pub(super) async fn watermark_of(&self, segment: &Segment) -> Result<Option<Segment>> {
+        if segment.extension.is_none() {
+            return Ok(None);
+        }
+        Ok(self.watermark(&segment.header.id).await?.filter(|it| {
+            it.header.previous == segment.checksum
+                && it.header.complete_ms > segment.header.complete_ms
+        }))
+    }
+
+    pub(super) async fn base(&self, id: &BaseId) -> Result<Object<Base>> {
+        let base: Object<Base> =
+            self.read(&id.name()).await?.ok_or_else(|| self.unusable(&id.name(), MISSING))?;
+        self.check_id(&id.name(), &id.after, &base.header.id.after)?;
         Ok(base)
     }
 
@@ -243,7 +133,7 @@ impl Repository {
             ErrorKind::NotFound => self.unusable(name, MISSING),
             _ => self.failed(name, cause),
         };
-        let file = self.0.fetch(name).await.map_err(failed)?;
+        let file = self.storage.fetch(name).await.map_err(failed)?;
         if seal_of((*file).as_ref()).await.map_err(failed)? != base.seal {
             return Err(self.unusable(name, "is truncated, or is another archive"));
         }
@@ -259,7 +149,7 @@ impl Repository {
         &self,
         name: &str,
     ) -> Result<Option<Object<H>>> {
-        let Some(bytes) = self.timed(name, self.0.read(name, BYTES_MAX)).await? else {
+        let Some(bytes) = self.timed(name, self.storage.read(name, BYTES_MAX)).await? else {
             return Ok(None);
         };
         blocking(move || format::decode(&bytes))
@@ -268,16 +158,45 @@ impl Repository {
             .map_err(|problem| self.unusable(name, problem))
     }
 
+    /// Reads an object that holds JSON.
+    pub(super) async fn read_json<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
+        let bytes = self.timed(name, self.storage.read(name, JSON_BYTES_MAX)).await?;
+        let parsed = bytes.map(|bytes| serde_json::from_slice(&bytes)).transpose();
+        parsed.map_err(|problem| self.unusable(name, damaged(problem)))
+    }
+
+    /// Overwrites an object, and returns whether the storage keeps its earlier versions.
+    pub(super) async fn replace(&self, name: &str, bytes: Vec<u8>) -> Result<bool> {
+        self.timed(name, self.storage.replace(name, bytes)).await
+    }
+
+    /// Deletes files. That may take minutes, so the caller sets the time limit.
+    pub(super) async fn delete(&self, dir: &str, files: Vec<String>) -> Result<()> {
+        if files.is_empty() {
+            return Ok(());
+        }
+        self.storage.delete(dir, files).await.map_err(|cause| self.failed(dir, cause))
+    }
+
+    /// Lists all segments of the cluster of `id` in order. That may take minutes, so the caller sets the time limit.
+    pub(super) async fn all_segments(&self, id: &SegmentId) -> Result<Vec<SegmentId>> {
+        let dir = id.dir();
+        let files = self.storage.list(&dir, "").await.map_err(|cause| self.failed(&dir, cause))?;
+        let mut segments = Vec::from_iter(files.iter().filter_map(|file| id.sibling(file)));
+        segments.sort();
+        Ok(segments)
+    }
+
     pub(super) async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool> {
-        self.timed(name, self.0.create(name, bytes)).await
+        self.timed(name, self.storage.create(name, bytes)).await
     }
 
     pub(super) async fn exists(&self, name: &str) -> Result<bool> {
-        self.timed(name, self.0.exists(name)).await
+        self.timed(name, self.storage.exists(name)).await
     }
 
     pub(super) async fn list(&self, dir: &str, after: &str) -> Result<Vec<String>> {
-        self.timed(dir, self.0.list(dir, after)).await
+        self.timed(dir, self.storage.list(dir, after)).await
     }
 
     async fn timed<T>(&self, name: &str, call: impl Future<Output = io::Result<T>>) -> Result<T> {
@@ -286,11 +205,14 @@ impl Repository {
     }
 
     pub(super) fn failed(&self, name: &str, cause: io::Error) -> ShippingError {
-        ShippingError::Storage { name: self.0.describe(name), cause }
+        match cause.kind() {
+            ErrorKind::InvalidData => self.unusable(name, damaged(cause)),
+            _ => ShippingError::Storage { name: self.storage.describe(name), cause },
+        }
     }
 
     pub(super) fn unusable(&self, name: &str, problem: impl Into<String>) -> ShippingError {
-        ShippingError::Unusable { name: self.0.describe(name), problem: problem.into() }
+        ShippingError::Unusable { name: self.storage.describe(name), problem: problem.into() }
     }
 }
 
@@ -300,13 +222,15 @@ pub(super) async fn seal_of(archive: &Path) -> io::Result<Vec<u8>> {
     blocking(move || Ok(seal(&mut File::open(archive)?)?.map(Vec::from).unwrap_or_default())).await
 }
 
-pub(super) fn check_one_cluster(chains: &[Chain]) -> Result<()> {
-    if chains.is_sorted_by(|one, next| one.span.cluster == next.span.cluster) {
-        return Ok(());
+/// Returns `None` for an object that is missing or damaged.
+pub(super) fn intact<T>(read: Result<T>) -> Result<Option<T>> {
+    match read {
+        Err(ShippingError::Unusable { .. }) => Ok(None),
+        read => read.map(Some),
     }
-    Err(ShippingError::SeveralClusters { spans: describe(chains) })
 }
 
-pub(super) fn describe(chains: &[Chain]) -> String {
-    Vec::from_iter(chains.iter().map(|chain| chain.span.to_string())).join(", ")
+pub(super) fn json(value: &impl Serialize) -> Result<Vec<u8>> {
+    Ok(serde_json::to_vec(value)
+        .map_err(|error| DbaError::encode("state of log shipping", error))?)
 }

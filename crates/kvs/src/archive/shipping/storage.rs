@@ -10,7 +10,8 @@ pub type LocalFile = Box<dyn AsRef<Path> + Send + Sync>;
 
 /// A directory, or a prefix in object storage. Names are relative to it, with `/` between directories.
 ///
-/// An object is immutable, and appears only once it is complete and durable. After an error or a cancellation, it may still appear.
+/// An object appears only once it is complete and durable. After an error or a cancellation, it may still appear. An error of the
+/// kind `InvalidData` means that the object is damaged; after any other, a retry may succeed.
 #[async_trait]
 pub trait Storage: Send + Sync + 'static {
     /// Returns the path or URL of `name`, for messages. The empty name is the storage itself.
@@ -18,6 +19,10 @@ pub trait Storage: Send + Sync + 'static {
 
     /// Creates an object, with any missing directories. Returns `false`, and changes nothing, if the name exists.
     async fn create(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool>;
+
+    /// Creates or atomically overwrites a small object. Returns whether the storage keeps the earlier versions, as a bucket with
+    /// versioning or Object Lock does.
+    async fn replace(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool>;
 
     /// Reads an object, or returns `None` if it doesn't exist. Fails if it has more than `bytes_max` bytes.
     async fn read(&self, name: &str, bytes_max: u64) -> io::Result<Option<Vec<u8>>>;

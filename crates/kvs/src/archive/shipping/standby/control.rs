@@ -1,4 +1,4 @@
-//! Makes a ring a standby, reports on it, and promotes it.
+//! Makes a ring a standby, runs its follower, and reports on it.
 
 use std::future::ready;
 use std::time::Duration;
@@ -6,14 +6,13 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use kvs_core::{Database, RowKind};
 use kvs_macros::boxed;
-use kvs_rng::layout::Shipping;
+use kvs_rng::layout::{Layout, Shipping};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::follower::follow;
-use super::state::{Promotion, Source, StandbyConfig, StandbyPhase, StandbyStatus};
-use super::writer::{DONE, Writer};
-use crate::archive::shipping::error::{Result, ShippingError, refused, time};
-use crate::archive::shipping::repository::Until;
+use super::state::{Source, StandbyConfig, StandbyPhase, StandbyStatus};
+use crate::archive::shipping::error::{Result, refused};
+use crate::archive::shipping::format::{SegmentId, short_id};
 use crate::jobs::singleton::Singleton;
 use crate::kvs::Kvs;
 
@@ -21,20 +20,14 @@ use crate::kvs::Kvs;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a starting node tries to make its ring a standby.
 const START_MAX: Duration = Duration::from_secs(30);
-/// How long a promotion may take to find its time in the backup.
-const LOCATE_MAX: Duration = Duration::from_secs(10);
-/// How long a forced promotion waits for the round that is being applied.
-const ROUND_MAX: Duration = Duration::from_secs(6);
-/// How long one call waits for a promotion.
-const WAIT_MAX: Duration = Duration::from_secs(1);
-
-const FORCE: &str = "to promote the standby with the data that it has, use --force";
+/// How long a promoted node waits for the storage, to find out whether it is told to follow another cluster.
+const CHECK_MAX: Duration = Duration::from_secs(3);
 
 /// A node's part in a standby. Clones share it.
 #[derive(Clone)]
 pub struct Standby {
-    task: Singleton<StandbyStatus>,
-    config: Option<StandbyConfig>,
+    pub(super) task: Singleton<StandbyStatus>,
+    pub(super) config: Option<StandbyConfig>,
     started: Instant,
 }
 
@@ -43,14 +36,15 @@ impl Standby {
     /// before the node serves clients.
     ///
     /// # Errors
-    /// The ring has data of its own, or has no majority. Nothing was changed.
+    /// The ring has data of its own, or has no majority, or was promoted and is told to follow another cluster. Nothing was changed.
     #[boxed]
     pub async fn start(kvs: &Kvs, config: Option<StandbyConfig>) -> Result<Self> {
         let this = Self { task: Singleton::new(kvs), config, started: Instant::now() };
-        while this.config.is_some()
+        while let Some(config) = &this.config
             && let (None, source) = this.task.source()?
         {
             if source.promotion.is_some() {
+                this.check_same_primary(config, &source).await?;
                 tracing::warn!(
                     "this cluster was promoted, so it follows no backup; remove --standby-of"
                 );
@@ -69,6 +63,30 @@ impl Standby {
         Ok(this)
     }
 
+    /// Accepts the settings with which a promoted ring used to follow its primary, so that its nodes can restart. Other settings
+    /// mean that the operator wants a standby again.
+    async fn check_same_primary(&self, config: &StandbyConfig, source: &Source) -> Result<()> {
+        let Some(old) = source.base.as_ref().map(|base| &base.after.cluster) else { return Ok(()) };
+        let (own, named) = (
+            SegmentId::start_of(&self.task.ring()?.1).cluster,
+            config.cluster.as_deref().map(short_id),
+        );
+        let history = timeout(CHECK_MAX, config.repository.history(None))
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .unwrap_or_default();
+        let is_elsewhere = !history.0.contains_key(old) && history.0.keys().any(|it| *it != own);
+        if named.map_or(is_elsewhere, |named| !old.starts_with(&named))
+            || history.successors(&own).next().is_some()
+        {
+            return Err(refused(
+                "this cluster was promoted and has data of its own, so it can't follow another cluster; start all its nodes with empty data directories, or remove the standby settings",
+            ));
+        }
+        Ok(())
+    }
+
     /// Makes the ring a standby, and returns `false` if it has data.
     async fn enter(&self) -> Result<bool> {
         let (kvs, (node, layout)) = (&self.task.kvs, self.task.ring()?);
@@ -82,7 +100,7 @@ impl Standby {
             1 => node.store().raw().holds(RowKind::Replica).await?,
             _ => kvs.keys(b"").try_next().await?.is_some(),
         };
-        if has_records || names.try_next().await?.is_some() {
+        if has_records || layout.is_stopped_primary() || names.try_next().await?.is_some() {
             return Ok(false);
         }
         let state = layout.shipping().clone();
@@ -95,7 +113,8 @@ impl Standby {
         Ok(true)
     }
 
-    /// Follows the backup whenever no other node does. Returns once the ring is no standby, or at once without a config.
+    /// Follows the backup whenever no other node does. Returns once the ring is no standby and its old primary is told, or at
+    /// once without a config.
     #[boxed]
     pub async fn run(&self) {
         let Some(config) = &self.config else { return };
@@ -114,14 +133,13 @@ impl Standby {
             () = self.until_writer(|now| now.is_none()) => {}
             () = self.task.run(|| Box::pin(attempt())) => {}
         }
+        self.retry_fence(config).await;
     }
 
-    async fn until_writer(&self, is_reached: impl Fn(Option<u64>) -> bool) {
-        while self
-            .task
-            .ring()
-            .is_ok_and(|(_, layout)| !is_reached(layout.shipping().standby_writer))
-        {
+    pub(super) async fn until_writer(&self, is_reached: impl Fn(Option<u64>) -> bool) {
+        let writer =
+            |it: &Layout| it.shipping().standby_writer.filter(|_| !it.is_stopped_primary());
+        while self.task.ring().is_ok_and(|(_, layout)| !is_reached(writer(&layout))) {
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -136,97 +154,14 @@ impl Standby {
                 Source { promote_at_ms: Some(_), .. } => StandbyPhase::Promoting,
                 _ => status.phase,
             },
+            records_ms: source.records_time(status.records_ms),
+            chain: source.base.as_ref().map(|base| base.after.chain),
             cluster: source.base.map(|base| base.after.cluster),
-            records_ms: source.records_ms,
             lag_ms: match status.time_ms {
-                Some(time_ms) => self.task.kvs.now_ms().saturating_sub(time_ms),
+                Some(time_ms) => self.task.kvs.now_ms().saturating_sub(time_ms + status.idle_ms),
                 None => self.started.elapsed().as_secs() * 1_000,
             },
             ..status
         })
-    }
-
-    /// Applies the backup up to `until`, and then accepts writes. That continues after any crash. The default is the latest time, but
-    /// a standby with a delay has none.
-    ///
-    /// Returns `None` if the promotion is still in progress after a second. A repeated call only waits, and returns the same result.
-    #[boxed]
-    pub async fn promote(&self, until: Option<Until>) -> Result<Option<Promotion>> {
-        if let (Some(writer), source @ Source { promote_at_ms: None, .. }) = self.task.source()? {
-            let at_ms = self.promotion_time(writer, &source, until).await?;
-            self.task
-                .change(writer, Some(writer + 1), |source| source.promote_at_ms = Some(at_ms))
-                .await?;
-        }
-        self.outcome().await
-    }
-
-    /// Like [`promote`](Self::promote), but applies nothing more, so it doesn't need the backup.
-    #[boxed]
-    pub async fn force_promotion(&self) -> Result<Option<Promotion>> {
-        if let (Some(writer), _) = self.task.source()? {
-            self.task
-                .change(writer, Some(writer + 1), |source| source.promote_at_ms = Some(0))
-                .await?;
-            // If the follower can, it finishes the round that it has begun.
-            let _ = timeout(ROUND_MAX, self.until_writer(|now| now.is_none())).await;
-        }
-        if let (Some(writer), source) = self.task.source()? {
-            let reached = Writer::new(&self.task, writer, source.load)?.checkpoint().await?;
-            let finished = self.task.finish(writer, reached.time_ms, reached.index == DONE).await;
-            if self.outcome().await?.is_none() {
-                finished?;
-            }
-        }
-        self.outcome().await
-    }
-
-    async fn outcome(&self) -> Result<Option<Promotion>> {
-        let _ = timeout(WAIT_MAX, self.until_writer(|now| now.is_none())).await;
-        match self.task.source()? {
-            (None, Source { promotion: None, .. }) => Err(refused("this cluster is not a standby")),
-            (_, source) => Ok(source.promotion),
-        }
-    }
-
-    async fn promotion_time(
-        &self,
-        writer: u64,
-        source: &Source,
-        until: Option<Until>,
-    ) -> Result<u64> {
-        let config = self
-            .config
-            .as_ref()
-            .ok_or_else(|| refused(format!("this node has no --standby-of; {FORCE}")))?;
-        let until = until.or(config.delay.is_zero().then_some(Until::Latest)).ok_or_else(|| {
-            refused("this standby has a delay; choose `--until latest` to catch up, or `--until TIME` to stop before a mistake")
-        })?;
-        let cluster =
-            source.base.as_ref().map(|base| &base.after.cluster).or(config.cluster.as_ref());
-        let known = self.task.status().last;
-        let located =
-            config.repository.locate_from(cluster.map(String::as_str), until, Some(&known));
-        let located = timeout(LOCATE_MAX, located).await;
-        // The follower is still running, so this check comes last.
-        let reached = Writer::new(&self.task, writer, source.load)?.checkpoint().await?.time_ms;
-        let reached = reached.max(source.base.as_ref().map_or(0, |base| base.time_ms));
-        if matches!(until, Until::Time(ms) if ms < reached) {
-            return Err(refused(format!(
-                "the standby has already reached {}; restore an earlier time with `kvs dump load --until`",
-                time(reached)
-            )));
-        }
-        match located {
-            Ok(Ok(point)) => Ok(point.time_ms),
-            Ok(Err(
-                error @ (ShippingError::OutsideSpan { .. } | ShippingError::SeveralClusters { .. }),
-            )) => Err(error),
-            Ok(Err(error)) => Err(refused(format!("{error}; {FORCE}"))),
-            Err(_elapsed) => Err(refused(format!(
-                "{} doesn't respond; {FORCE}",
-                config.repository.0.describe("")
-            ))),
-        }
     }
 }

@@ -5,17 +5,19 @@
 
 use std::time::Duration;
 
+use futures_util::TryStreamExt;
 use kvs_macros::boxed;
 use kvs_rng::log::shipping::{Applied, Offsets};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::state::{Source, StandbyConfig, StandbyPhase, StandbyStatus};
 use super::writer::{BaseUsers, DONE, Writer};
 use crate::archive::shipping::entries::Cut;
-use crate::archive::shipping::error::{Result, ShippingError, refused};
+use crate::archive::shipping::error::{Result, ShippingError};
 use crate::archive::shipping::format::{BaseId, Checksum, Segment, SegmentId};
-use crate::archive::shipping::repository::{Repository, check_one_cluster};
-use crate::archive::shipping::unfinished::{Markers, Unfinished};
+use crate::archive::shipping::repository::{Repository, intact};
+use crate::archive::shipping::unfinished::{Markers, Unfinished, markers_in};
 use crate::jobs::singleton::Singleton;
 
 /// The pause before looking for the next segment again.
@@ -24,13 +26,26 @@ const PAUSE: Duration = Duration::from_millis(500);
 const LISTING_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a failure to update the records, which needs a download.
 const RECORDS_PAUSE: Duration = Duration::from_secs(300);
+/// A watermark that is due later than this means that the primary is idle, and reports less often.
+const USUAL_PAUSE_MS: u64 = 3_000;
 
-struct Follower<'a> {
-    task: &'a Singleton<StandbyStatus>,
-    repository: &'a Repository,
-    writer: Writer<'a>,
+pub(super) struct Follower<'a> {
+    pub(super) task: &'a Singleton<StandbyStatus>,
+    pub(super) repository: &'a Repository,
+    pub(super) writer: Writer<'a>,
     delay_ms: u64,
-    promote_at_ms: Option<u64>,
+    pub(super) promote_at_ms: Option<u64>,
+    /// Held while a round is applied, or while a base replaces records that the log has too.
+    applying: Mutex<()>,
+}
+
+/// A round that is completely stored.
+struct Round {
+    /// Its last segment, or a watermark if it has no entries.
+    last: Segment,
+    markers: Markers,
+    /// The time of its earliest entry.
+    first_ms: u64,
 }
 
 /// Follows the backup until it has changed the id `writer`, by choosing a base or by completing a promotion.
@@ -44,20 +59,20 @@ pub(super) async fn follow(
     let delay_ms = u64::try_from(config.delay.as_millis()).unwrap_or(u64::MAX);
     task.update(|status| status.delay_ms = delay_ms);
     let (repository, writer) = (&config.repository, Writer::new(task, writer, source.load)?);
-    let follower =
-        Follower { task, repository, writer, delay_ms, promote_at_ms: source.promote_at_ms };
+    let (promote_at_ms, applying) = (source.promote_at_ms, Mutex::new(()));
+    let follower = Follower { task, repository, writer, delay_ms, promote_at_ms, applying };
     let Some(base) = source.base else {
-        return follower.choose_first_base(config.cluster.as_deref()).await;
+        return follower.choose_first_base(config.cluster.clone()).await;
     };
-    let mut next = base.after.clone();
+    let mut next = None;
     let error = match follower.follow_chain(&base, &mut next).await {
         Err(error @ ShippingError::Unusable { .. }) => error,
         ended => return ended,
     };
-    match follower.newest_base(&next).await?.filter(|newer| newer.after >= next && *newer != base) {
-        Some(newer) => {
-            tracing::warn!(%error, "the standby starts again from a newer base");
-            follower.start_from(newer).await
+    match follower.other_base(&base, next.as_ref()).await? {
+        Some(other) => {
+            tracing::warn!(%error, "the standby starts again from another base");
+            follower.start_from(other, next.is_none().then_some(base)).await
         }
         None => Err(error),
     }
@@ -65,72 +80,44 @@ pub(super) async fn follow(
 
 impl Follower<'_> {
     /// Returns the latest time that may be applied now.
-    fn limit_ms(&self) -> u64 {
+    pub(super) fn limit_ms(&self) -> u64 {
         let delayed = (self.delay_ms > 0)
             .then(|| self.task.kvs.env.clock.agreed_ms().saturating_sub(self.delay_ms));
         self.promote_at_ms.or(delayed).unwrap_or(u64::MAX)
     }
 
-    /// Returns the newest base of the cluster of `chain` that may be applied now.
-    async fn newest_base(&self, chain: &SegmentId) -> Result<Option<BaseId>> {
-        Ok(self
-            .repository
-            .bases(Some(&chain.cluster))
-            .await?
-            .into_iter()
-            .rfind(|base| base.time_ms <= self.limit_ms()))
-    }
-
-    async fn choose_first_base(&self, cluster: Option<&str>) -> Result<()> {
-        let chains = self.repository.chains(cluster, None).await?;
-        check_one_cluster(&chains)?;
-        let bases = Vec::from_iter(chains.into_iter().flat_map(|chain| chain.bases));
-        // The backup may be younger than the delay.
-        let base = bases.iter().rfind(|base| base.time_ms <= self.limit_ms()).or(bases.first());
-        self.start_from(base.ok_or_else(|| refused("the backup has no base"))?.clone()).await
-    }
-
-    async fn start_from(&self, base: BaseId) -> Result<()> {
-        let (theirs, ours) = (self.repository.base(&base).await?.hashing, self.writer.hashing);
-        if theirs.has_groups() != ours.has_groups() {
-            return Err(refused(
-                "a ring of the first release hashes keys differently, so it can't have a standby; move its data to a new ring",
-            ));
+    /// Follows the chain of `base` until a promotion is complete, or the standby moves to another base. After an error, `next`
+    /// is the segment that was needed, or `None` if the base was.
+    async fn follow_chain(&self, base: &BaseId, next: &mut Option<SegmentId>) -> Result<()> {
+        let (reached, writer) = (self.writer.checkpoint().await?, self.writer.id);
+        if self.is_promotable(reached) {
+            return self.task.finish(writer, reached, Some(self.repository)).await;
         }
-        if theirs != ours {
-            return Err(refused(format!(
-                "the primary has {} buckets and a hash length of {}, but this cluster has {} and {}; create it again with the primary's settings",
-                theirs.buckets(),
-                theirs.hash_length(),
-                ours.buckets(),
-                ours.hash_length()
-            )));
+        let me = Some(self.task.ring()?.0.id());
+        if self.task.source()?.1.loader != me {
+            return self.task.change(writer, Some(writer + 1), |source| source.loader = me).await;
         }
-        let start =
-            |source: &mut Source| (source.base, source.load) = (Some(base), source.load + 1);
-        self.task.change(self.writer.id, Some(self.writer.id + 1), start).await
-    }
-
-    /// Follows the chain of `base` until a promotion is complete. After an error, `next` is the segment that was needed.
-    async fn follow_chain(&self, base: &BaseId, next: &mut SegmentId) -> Result<()> {
-        let mut reached = self.writer.checkpoint().await?;
-        if !self.is_promotable(reached)
-            && (reached.load != self.writer.load || reached.segment == 0)
-        {
-            let (me, writer) = (Some(self.task.ring()?.0.id()), self.writer.id);
-            if self.task.source()?.1.loader != me {
-                // A load deletes the chunks that its base lacks, so an earlier one must not continue.
-                return self
-                    .task
-                    .change(writer, Some(writer + 1), |source| source.loader = me)
-                    .await;
+        let is_loading = reached.load != self.writer.load || reached.segment == 0;
+        if is_loading {
+            self.task.update(|status| status.last = SegmentId::default());
+        }
+        let apply = async {
+            let reached = if is_loading { self.load(base).await? } else { reached };
+            tokio::select! {
+                biased;
+                reached = self.apply_rounds(base, reached, next.insert(base.after.clone())) => reached.map(Some),
+                () = self.follow_records(&base.after) => Ok(None),
             }
-            reached = self.load(base).await?;
-        }
-        tokio::select! {
+        };
+        let reached = tokio::select! {
             biased;
-            reached = self.apply_rounds(base, reached, next) => self.task.finish(self.writer.id, reached?.time_ms, true).await,
-            () = self.follow_records(&base.after) => Ok(()),
+            () = self.record_positions(base, is_loading) => None,
+            other = self.watch_history(base) => return self.start_from(other, None).await,
+            reached = apply => reached?,
+        };
+        match reached {
+            Some(reached) => self.task.finish(writer, reached, Some(self.repository)).await,
+            None => Ok(()),
         }
     }
 
@@ -141,24 +128,23 @@ impl Follower<'_> {
     async fn load(&self, id: &BaseId) -> Result<Applied> {
         let base = self.repository.base(id).await?;
         let (_file, (archive, users)) =
-            self.repository.archive(&base, BaseUsers::default()).await?;
+            self.repository.archive(&base.header, BaseUsers::default()).await?;
+        self.task.update(|it| {
+            (it.phase, it.time_ms, it.records_ms, it.error) =
+                (StandbyPhase::Loading, None, None, None)
+        });
         self.task
-            .update(|it| (it.phase, it.time_ms, it.error) = (StandbyPhase::Loading, None, None));
-        self.set_records_time(None).await?;
+            .change(self.writer.id, Some(self.writer.id), |source| source.records_ms = None)
+            .await?;
         self.writer.load(archive, users).await?;
         let loaded = |source: &mut Source| {
-            source.records_ms = Some(id.time_ms);
+            (source.records_ms, source.has_record_log) =
+                (Some(id.time_ms), base.extension.is_some());
             (source.unfinished, source.marked) = (Unfinished::default(), 0);
         };
         self.task.change(self.writer.id, Some(self.writer.id), loaded).await?;
         // The segments may have more entries up to the base's time.
         self.writer.set_checkpoint(id.after.number, DONE, id.time_ms.saturating_sub(1)).await
-    }
-
-    async fn set_records_time(&self, time_ms: Option<u64>) -> Result<()> {
-        self.task
-            .change(self.writer.id, Some(self.writer.id), |source| source.records_ms = time_ms)
-            .await
     }
 
     /// Returns once the standby can be promoted.
@@ -185,15 +171,24 @@ impl Follower<'_> {
                 true => self.offsets_of(base).await?,
                 false => Offsets::default(),
             };
-            let (last, markers) = self.await_round(next, &mut previous).await?;
+            let Round { last, markers, first_ms } =
+                self.await_round(next, reached, &mut previous).await?;
             let (end, complete_ms) = (last.header.id.number, last.header.complete_ms);
             while self.promote_at_ms.is_none() && self.limit_ms().max(reached.time_ms) < complete_ms
             {
-                self.task.update(|status| status.error = None);
+                // After idle time, the standby is up to date long before the next round is due.
+                let reached_ms =
+                    self.limit_ms().min(first_ms.saturating_sub(1)).max(reached.time_ms);
+                self.task
+                    .update(|it| (it.time_ms, it.error) = (it.time_ms.map(|_| reached_ms), None));
                 sleep(PAUSE).await;
             }
             let time_ms =
                 complete_ms.min(self.promote_at_ms.unwrap_or(u64::MAX)).max(reached.time_ms);
+            let (records_ms, _applying) = (last.records_at(time_ms), self.applying.lock().await);
+            let idle_ms = last
+                .extension
+                .map_or(0, |it| it.due_ms.saturating_sub(complete_ms + USUAL_PAUSE_MS));
             self.store_markers(markers, end, reached.time_ms).await?;
             // A round that is resumed has hidden its keys already.
             if reached.index == DONE {
@@ -213,7 +208,8 @@ impl Follower<'_> {
             reached = self.writer.set_checkpoint(end, DONE, time_ms).await?;
             // Another follower may be ahead.
             previous = previous.filter(|_| (reached.segment, reached.index) == (end, DONE));
-            self.task.update(|status| status.error = None);
+            self.task
+                .update(|it| (it.records_ms, it.idle_ms, it.error) = (records_ms, idle_ms, None));
         }
         Ok(reached)
     }
@@ -241,42 +237,63 @@ impl Follower<'_> {
 
     /// Returns the last entries that `base` includes. Without them, those entries are applied again, with the same result.
     async fn offsets_of(&self, base: &BaseId) -> Result<Offsets> {
-        match self.repository.base(base).await {
-            Err(ShippingError::Unusable { .. }) => Ok(Offsets::default()),
-            base => Ok(base?.offsets),
-        }
+        Ok(intact(self.repository.base(base).await)?
+            .map(|base| base.header.offsets)
+            .unwrap_or_default())
     }
 
     async fn apply(&self, segment: Segment, cut: &mut Cut, time_ms: u64) -> Result<()> {
-        let (header, runs) = self.repository.entries(segment).await?;
-        self.writer.apply(header.id.number, runs, cut, time_ms).await
+        let (segment, runs) = self.repository.entries(segment).await?;
+        self.writer.apply(segment.header.id.number, runs, cut, time_ms).await
     }
 
-    /// Verifies the segments from `next` to the end of their round, and returns the last one with the round's markers.
+    /// Verifies the segments from `next` to the end of their round. A watermark after `reached` is a round too.
     async fn await_round(
         &self,
         next: &mut SegmentId,
+        reached: Applied,
         previous: &mut Option<Checksum>,
-    ) -> Result<(Segment, Markers)> {
-        let mut markers = Markers::new();
+    ) -> Result<Round> {
+        let (mut markers, mut first_ms, mut idle_after_ms) =
+            (Markers::new(), u64::MAX, (reached.index == DONE).then_some(reached.time_ms));
         loop {
-            let segment = self.await_segment(next).await?;
-            self.repository.check_link(previous, &segment)?;
-            let (segment, found) = self.repository.markers(segment).await?;
-            markers.extend(found);
-            if segment.header.ends_round {
-                return Ok((segment, markers));
+            let segment = self.await_segment(next, idle_after_ms.take(), *previous).await?;
+            self.check_level(segment.extension)?;
+            if segment.header.id == *next {
+                self.repository.check_link(previous, &segment)?;
+            }
+            let (last, runs) = self.repository.entries(segment).await?;
+            markers.extend(markers_in(&runs)?);
+            first_ms = runs
+                .iter()
+                .flat_map(|run| &run.entries)
+                .fold(first_ms, |ms, entry| ms.min(entry.time_ms));
+            if last.header.ends_round {
+                return Ok(Round { last, markers, first_ms });
             }
             *next = next.next();
         }
     }
 
-    /// Waits for a segment, and fails if it will never come.
-    async fn await_segment(&self, id: &SegmentId) -> Result<Segment> {
+    /// Waits for a segment, and fails if it will never come. A watermark that is later than `idle_after_ms` takes its place.
+    async fn await_segment(
+        &self,
+        id: &SegmentId,
+        idle_after_ms: Option<u64>,
+        previous: Option<Checksum>,
+    ) -> Result<Segment> {
         let (mut listed, mut later) = (Instant::now(), None::<SegmentId>);
         loop {
             if let Some(segment) = self.repository.segment(id).await? {
                 return Ok(segment);
+            }
+            if let Some(reached_ms) = idle_after_ms
+                && let Some(watermark) =
+                    self.repository.watermark(&id.at(id.number.saturating_sub(1))).await?
+                && watermark.header.complete_ms > reached_ms
+                && previous.is_none_or(|it| it == watermark.header.previous)
+            {
+                return Ok(watermark);
             }
             match later {
                 Some(later) if later.is_in_chain_of(id) => {
@@ -289,10 +306,7 @@ impl Follower<'_> {
                     ));
                 }
                 None if listed.elapsed() >= LISTING_INTERVAL => {
-                    (listed, later) = (
-                        Instant::now(),
-                        self.repository.segments_after(id).await?.into_iter().next(),
-                    );
+                    (listed, later) = (Instant::now(), self.later_segment(id).await?);
                     self.task.update(|status| status.error.take_if(|_| later.is_none()));
                 }
                 None => sleep(PAUSE).await,
@@ -300,29 +314,67 @@ impl Follower<'_> {
         }
     }
 
-    /// Replaces the records with those of each base that the standby passes. Never returns.
+    /// Returns a segment after `id`, in its chain or in one that continues it.
+    async fn later_segment(&self, id: &SegmentId) -> Result<Option<SegmentId>> {
+        if let Some(later) = self.repository.last_after(id).await? {
+            return Ok(Some(later));
+        }
+        let mut lineage = self.repository.history_of(&id.cluster).await?.lineage;
+        lineage.add_own(id.chain);
+        let continuation =
+            lineage.chains().find(|it| *it > id.chain && lineage.line(*it).contains(&id.chain));
+        // Below feature level 5, the history has a chain only once it has a base.
+        let unknown =
+            SegmentId { chain: lineage.chains().next_back().unwrap_or(id.chain) + 1, ..id.at(0) };
+        match continuation {
+            Some(chain) => Ok(Some(SegmentId { chain, ..id.at(1) })),
+            None if self.task.source()?.1.has_record_log => Ok(None),
+            None => Ok(self.repository.segments_after(&unknown).await?.into_iter().next()),
+        }
+    }
+
+    /// Replaces the records with those of each base that the standby passes, until the log has the records. Never returns.
     async fn follow_records(&self, chain: &SegmentId) {
-        loop {
+        while !self.task.source().is_ok_and(|(_, source)| source.has_record_log) {
             sleep(LISTING_INTERVAL).await;
-            let (Ok(Some(id)), Ok((_, source))) =
-                (self.newest_base(chain).await, self.task.source())
+            let (Ok(mut bases), Ok((_, source))) =
+                (self.repository.bases(Some(&chain.cluster)).await, self.task.source())
             else {
                 continue;
             };
-            if source.records_ms < Some(id.time_ms)
-                && Some(id.time_ms) <= self.task.status().time_ms
+            bases.retain(|it| {
+                it.after.is_in_chain_of(chain) && Some(it.time_ms) <= self.task.status().time_ms
+            });
+            if let Some(id) = bases.pop().filter(|it| source.records_ms < Some(it.time_ms))
                 && let Err(error) = self.update_records(&id).await
             {
                 tracing::warn!(%error, "cannot update the records of the standby; retrying later");
                 sleep(RECORDS_PAUSE).await;
             }
         }
+        std::future::pending().await
     }
 
     async fn update_records(&self, id: &BaseId) -> Result<()> {
-        let (_file, (archive, ())) =
-            self.repository.archive(&self.repository.base(id).await?, ()).await?;
+        let base = self.repository.base(id).await?;
+        let (_file, (archive, ())) = self.repository.archive(&base.header, ()).await?;
+        let has_record_log = base.extension.is_some();
+        // The base overwrites the copies of records that have followed it, so those are applied again before the next round.
+        let _applying = if has_record_log { Some(self.applying.lock().await) } else { None };
         self.writer.load_records(archive).await?;
-        self.set_records_time(Some(id.time_ms)).await
+        if has_record_log {
+            let mut segments = self.repository.segments(
+                id.after.clone(),
+                self.writer.checkpoint().await?.segment,
+                None,
+            );
+            while let Some((_, runs)) = segments.try_next().await? {
+                self.writer.apply_records(&runs).await?;
+            }
+        }
+        let updated = |source: &mut Source| {
+            (source.records_ms, source.has_record_log) = (Some(id.time_ms), has_record_log)
+        };
+        self.task.change(self.writer.id, Some(self.writer.id), updated).await
     }
 }

@@ -4,16 +4,20 @@
 //! follower, and runs neither timers nor garbage collection. The follower copies every row, so the promoted ring continues like the
 //! primary after a crash: its timers are overdue, its outboxes are delivered once, and it knows the idempotency keys.
 //!
-//! - `state`: what the layout stores, and the status. `control`: becoming a standby, and promotion.
-//! - `follower`: decides what to apply next. `writer`: applies it to the buckets. `records`: the same for records.
+//! - `state`: what the layout stores, and the status. `control`: becoming a standby. `promotion`: ceasing to be one.
+//! - `course`: chooses the base to start from, and watches for forks. `follower`: decides what to apply next.
+//! - `writer`: applies it to the buckets. `records`: the same for records.
 //! - `import`: gives the keys of a live import their real TTLs.
 
 mod control;
+mod course;
 mod follower;
 mod import;
+mod promotion;
 mod records;
 mod state;
 mod writer;
 
 pub use control::Standby;
-pub use state::{Promotion, StandbyConfig, StandbyPhase, StandbyStatus};
+pub use promotion::PromoteOptions;
+pub use state::{Fence, Promotion, StandbyConfig, StandbyPhase, StandbyStatus};

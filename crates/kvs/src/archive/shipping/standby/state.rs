@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use kvs_core::DbaError;
 use kvs_rng::identity::NodeId;
 use kvs_rng::layout::Shipping;
 use serde::{Deserialize, Serialize};
@@ -10,10 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::{BaseId, SegmentId};
 use crate::archive::shipping::repository::Repository;
+use crate::archive::shipping::state::Fields;
 use crate::archive::shipping::unfinished::Unfinished;
 use crate::jobs::singleton::{Singleton, Status};
-
-const WHAT: &str = "state of a standby";
 
 /// What a standby follows.
 #[derive(Clone)]
@@ -51,18 +49,27 @@ pub struct StandbyStatus {
     pub phase: StandbyPhase,
     /// The short id of the primary.
     pub cluster: Option<String>,
+    /// The number of the primary's chain.
+    pub chain: Option<u64>,
     /// The primary's time that all entities and files have reached.
     pub time_ms: Option<u64>,
-    /// The time of the records, which is that of the last base.
+    /// The time of the records. With a primary below feature level 5, that is the time of the last base.
     pub records_ms: Option<u64>,
-    /// The time since `time_ms`, including the delay, or else since this node started.
+    /// The time since `time_ms`, including the delay, or else since this node started. While the primary is idle, it counts from
+    /// its next report.
     pub lag_ms: u64,
     /// The configured delay.
     pub delay_ms: u64,
     /// Why the last attempt failed.
     pub error: Option<String>,
+    /// The fork of the primary's history, until an operator settles it.
+    pub fork: Option<String>,
+    /// Why the primary's retention doesn't know what this standby needs, as with read-only credentials.
+    pub position_error: Option<String>,
     /// The last segment that is known to exist.
     pub(super) last: SegmentId,
+    /// How long after `time_ms` an idle primary stays silent on purpose.
+    pub(super) idle_ms: u64,
 }
 
 impl Status for StandbyStatus {
@@ -79,8 +86,23 @@ impl Status for StandbyStatus {
     }
 }
 
+/// Whether the old primary learns of a promotion, and stops its writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Fence {
+    /// It doesn't: the promotion is a rehearsal, had no base, or was made by release 0.1.2.
+    #[default]
+    Skipped,
+    /// The promotion is recorded in the primary's backup.
+    Recorded,
+    /// The backup is unreachable or read-only. Nodes that still have the standby's settings keep trying.
+    Pending,
+    /// The backup says that another standby has replaced the primary.
+    Taken,
+}
+
 /// The data with which a standby began to accept writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Promotion {
     /// The primary's time that the entities and files had reached, or 0 if no base was loaded.
     pub time_ms: u64,
@@ -89,6 +111,12 @@ pub struct Promotion {
     /// `false` if the promotion was forced while only some buckets had reached that time, or if the primary had an
     /// unfinished replacing restore or flush then.
     pub is_consistent: bool,
+    /// The short id of the old primary.
+    #[serde(default)]
+    pub cluster: Option<String>,
+    /// Whether the old primary is told.
+    #[serde(default)]
+    pub fence: Fence,
 }
 
 /// What the layout stores, as JSON.
@@ -98,24 +126,32 @@ pub(super) struct Source {
     /// The base that the standby has started from, and how often it has started.
     pub(super) base: Option<BaseId>,
     pub(super) load: u64,
-    /// The node that may load the base.
+    /// The last bases that turned out to be damaged.
+    pub(super) damaged: Vec<BaseId>,
+    /// The node that may write. Records have no position, so the writes of an earlier one must be fenced.
     pub(super) loader: Option<NodeId>,
-    /// `None` until the base is completely loaded.
+    /// The time of the base that the records come from, or `None` until one is completely loaded.
     pub(super) records_ms: Option<u64>,
+    /// Whether the log has all writes of records since that base.
+    pub(super) has_record_log: bool,
     /// The time that a promotion advances to.
     pub(super) promote_at_ms: Option<u64>,
+    pub(super) is_rehearsal: bool,
     pub(super) promotion: Option<Promotion>,
+    /// The last segment that was applied before the promotion.
+    pub(super) last_segment: u64,
     /// The primary's recent restores and flushes, and the last segment whose markers they include.
     pub(super) unfinished: Unfinished,
     pub(super) marked: u64,
 }
 
+impl Fields for Source {}
+
 impl Source {
-    pub(super) fn of(state: &Shipping) -> Result<Self> {
-        if state.source.is_empty() {
-            return Ok(Self::default());
-        }
-        Ok(serde_json::from_slice(&state.source).map_err(|error| DbaError::decode(WHAT, error))?)
+    /// Returns the time of the records, given that of the last copies that were applied.
+    pub(super) fn records_time(&self, copied_ms: Option<u64>) -> Option<u64> {
+        self.records_ms
+            .map(|base_ms| base_ms.max(copied_ms.filter(|_| self.has_record_log).unwrap_or(0)))
     }
 }
 
@@ -123,7 +159,10 @@ impl Singleton<StandbyStatus> {
     /// Returns the id of the standby's writes, if the ring is one, and the stored state.
     pub(super) fn source(&self) -> Result<(Option<u64>, Source)> {
         let (_, layout) = self.ring()?;
-        Ok((layout.shipping().standby_writer, Source::of(layout.shipping())?))
+        Ok((
+            layout.shipping().standby_writer.filter(|_| !layout.is_stopped_primary()),
+            Source::of(layout.shipping())?,
+        ))
     }
 
     /// Changes the stored state, provided that the id of the writes is still `writer`. Another `next` id stops the follower, and
@@ -136,34 +175,11 @@ impl Singleton<StandbyStatus> {
     ) -> Result<()> {
         let (node, layout) = self.ring()?;
         let (state, mut source) = (layout.shipping().clone(), Source::of(layout.shipping())?);
-        if state.standby_writer != Some(writer) {
+        if state.standby_writer != Some(writer) || layout.is_stopped_primary() {
             return Err(refused("the state of the standby has just changed; try again"));
         }
         change(&mut source);
-        let source = serde_json::to_vec(&source).map_err(|error| DbaError::encode(WHAT, error))?;
-        let next = Shipping { standby_writer: next, source, ..state };
+        let next = Shipping { standby_writer: next, ..source.stored_in(&state)? };
         Ok(node.set_shipping(state, next).await?)
-    }
-
-    /// Ends the standby, whose data is that of `time_ms`.
-    pub(super) async fn finish(
-        &self,
-        writer: u64,
-        time_ms: u64,
-        is_consistent: bool,
-    ) -> Result<()> {
-        // No write may use older settings than the primary's last ones.
-        let _ = tokio::time::timeout(Duration::from_secs(2), self.kvs.refresh_redis_ports()).await;
-        let applied = crate::internal::states::apply_stored(&self.kvs).await;
-        // A forced promotion doesn't need the bucket of the settings. The Redis ports apply them once it is available.
-        if self.source()?.1.promote_at_ms != Some(0) {
-            applied?;
-        }
-        let is_consistent = is_consistent && self.source()?.1.unfinished.refusal(time_ms).is_none();
-        tracing::info!(time_ms, is_consistent, "promoting the standby");
-        let promote = |it: &mut Source| {
-            it.promotion = Some(Promotion { time_ms, records_ms: it.records_ms, is_consistent })
-        };
-        self.change(writer, None, promote).await
     }
 }

@@ -21,12 +21,14 @@ use super::records::{RecordSync, write_records};
 use super::state::StandbyStatus;
 use crate::archive::cluster::ring_key;
 use crate::archive::read::{ArchiveReader, Visitor};
-use crate::archive::shipping::entries::{Cut, for_each_chunk};
+use crate::archive::shipping::entries::Cut;
 use crate::archive::shipping::error::Result;
 use crate::archive::shipping::format::SEGMENT_BYTES;
+use crate::chunks;
 use crate::internal::USERS;
 use crate::jobs::singleton::Singleton;
 use crate::kvs::Kvs;
+use crate::shipped_records::for_each_record;
 
 /// The index in the checkpoint of a complete round.
 pub(super) const DONE: u64 = u64::MAX;
@@ -138,17 +140,17 @@ impl<'a> Writer<'a> {
         if runs.is_empty() {
             return Ok(());
         }
-        // Chunks have no position, so a follower that has been overtaken must not write them.
+        // Records have no position, so a follower that has been overtaken must not write them.
         let reached = self.set_checkpoint(segment, 0, time_ms).await?;
         if (reached.segment, reached.index) >= (segment, DONE) {
             return Ok(());
         }
-        let (mut steps, mut chunks) = (Steps::default(), BTreeMap::new());
+        let (mut steps, mut records) = (Steps::default(), BTreeMap::new());
         for run in runs {
             let bucket = run.bucket;
             for (index, writes) in cut.select(run) {
-                for_each_chunk(&writes, |key, value| {
-                    _ = chunks.insert(key, value.map(|it| Envelope::new(it).encode()))
+                for_each_record(&writes, |key, it| {
+                    _ = records.insert(key, it.map(|it| it.encode()))
                 })?;
                 if writes.records().is_none() {
                     let writes = resume_ttls(writes)?;
@@ -156,10 +158,21 @@ impl<'a> Writer<'a> {
                 }
             }
         }
-        let (stored, deleted) = chunks.into_iter().partition(|(_, value)| value.is_some());
+        let (stored, deleted) = records.into_iter().partition(|(_, value)| value.is_some());
         write_records(self.kvs, self.id, stored).await?;
         self.run(steps).await?;
         write_records(self.kvs, self.id, deleted).await
+    }
+
+    /// Writes the records among some entries again, except for the chunks of files.
+    #[boxed]
+    pub(super) async fn apply_records(&self, runs: &[Run]) -> Result<()> {
+        let mut records = BTreeMap::new();
+        for writes in runs.iter().flat_map(|run| &run.entries).flat_map(|entry| &entry.writes) {
+            for_each_record(writes, |key, it| _ = records.insert(key, it.map(|it| it.encode())))?;
+        }
+        records.retain(|key, _| chunks::name(key).is_none());
+        write_records(self.kvs, self.id, records.into_iter().collect()).await
     }
 
     /// Replaces all data with that of a base. Reads are refused until the caller [opens](Self::set_loading) the keys.

@@ -6,17 +6,19 @@
 use std::path::Path;
 use std::time::Duration;
 
+use futures_util::future::join;
 use kvs_core::SnapshotPage;
 use kvs_macros::boxed;
 use kvs_rng::log::shipping::Offsets;
 use tokio::time::{Instant, sleep};
 
-use super::error::{Result, refused};
-use super::format::{self, Base, BaseId, Segment, SegmentId};
-use super::repository::seal_of;
+use super::peers::Request;
 use super::shipper::Shipper;
 use crate::archive::ArchiveError;
 use crate::archive::cluster::to_save;
+use crate::archive::shipping::error::{Result, refused};
+use crate::archive::shipping::format::{self, Base, BaseId, Extension, Segment, SegmentId};
+use crate::archive::shipping::repository::{intact, seal_of};
 use crate::archive::snapshot::{ClusterSnapshot, archived, retried};
 use crate::archive::write::ArchiveWriter;
 
@@ -34,6 +36,7 @@ pub struct SavedBase {
     /// The keys that are left out because they can't be read.
     pub unreadable: Option<String>,
     base: Base,
+    extension: Option<Extension>,
 }
 
 impl Shipper {
@@ -41,10 +44,12 @@ impl Shipper {
     #[boxed]
     pub async fn save_base(&self, path: &Path) -> Result<SavedBase> {
         let (kvs, (node, layout)) = (&self.task.kvs, self.task.ring()?);
-        let last = self.last_segment(&SegmentId::start_of(&layout)).await?;
+        let last = self.tail(&SegmentId::start_of(&layout)).await?;
         let last = last.ok_or_else(|| {
             refused("the destination has no segment yet; all nodes must reach the same one")
         })?;
+        // All writes of records that the snapshot lacks are in the log only if that had them before.
+        let extension = last.records_ms.and(self.extension(0, 0)?);
         let mut writer = ArchiveWriter::create(path, kvs.reserve_guard().await?).await?;
         writer.is_base = true;
         writer.cluster_id = Some(layout.cluster().to_string());
@@ -52,8 +57,10 @@ impl Shipper {
         let snapshot = snapshot.ok_or_else(|| {
             refused("a continuous backup needs a backend with snapshots on all nodes")
         })?;
-        let id =
-            BaseId { after: last.header.id, time_ms: kvs.now_ms().max(last.header.complete_ms) };
+        let id = BaseId {
+            after: last.header.id,
+            time_ms: kvs.env.clock.agreed_ms().max(last.header.complete_ms),
+        };
 
         let (mut offsets, mut cursor) = (Offsets::default(), Some(Vec::new()));
         while let Some(at) = cursor {
@@ -84,7 +91,7 @@ impl Shipper {
             hashing: layout.hashing(),
             offsets,
         };
-        Ok(SavedBase { rows, unreadable, base })
+        Ok(SavedBase { rows, unreadable, base, extension })
     }
 
     /// Makes the stored archive with the name `archive` a base. Waits until the entries that it includes are shipped.
@@ -92,11 +99,26 @@ impl Shipper {
     pub async fn publish_base(&self, saved: SavedBase, archive: &str) -> Result<()> {
         let mut base = Base { archive: archive.to_owned(), ..saved.base };
         base.id.time_ms = self.confirm(&base).await?;
-        self.repository()?.create(&base.id.name(), format::encode(&base, &[])?.0).await.map(drop)
+        self.repository()?
+            .create(&base.id.name(), format::encode(&base, saved.extension, &[])?.0)
+            .await
+            .map(drop)
+    }
+
+    /// Returns the names of the archives of this cluster's intact bases.
+    #[boxed]
+    pub async fn base_archives(&self) -> Result<Vec<String>> {
+        let (repository, current) = (self.repository()?, SegmentId::start_of(&self.task.ring()?.1));
+        let mut archives = Vec::new();
+        for id in repository.bases(Some(&current.cluster)).await? {
+            archives.extend(intact(repository.base(&id).await)?.map(|base| base.header.archive));
+        }
+        Ok(archives)
     }
 
     /// Waits for a segment. A short outage of the storage must not waste an archive that is already stored.
-    async fn await_segment(&self, id: &SegmentId) -> Result<Segment> {
+    /// An idle ring stores a segment only on request, and that one must be complete up to `time_ms`.
+    async fn await_segment(&self, id: &SegmentId, time_ms: u64) -> Result<Segment> {
         let until = Instant::now() + WAIT_MAX;
         loop {
             let error = match self.repository()?.segment(id).await {
@@ -109,7 +131,7 @@ impl Shipper {
             if Instant::now() >= until || self.task.ring()?.1.shipping().chain != id.chain {
                 return Err(error);
             }
-            sleep(PAUSE).await;
+            join(self.peers.ask::<()>(Request::Hurry(time_ms)), sleep(PAUSE)).await;
         }
     }
 
@@ -117,7 +139,7 @@ impl Shipper {
     /// failover may have an entry that the next owner discards.
     async fn confirm(&self, base: &Base) -> Result<u64> {
         let repository = self.repository()?;
-        let mut last = self.await_segment(&base.id.after).await?.header;
+        let mut last = self.await_segment(&base.id.after, 0).await?.header;
         let buckets = base.offsets.0.keys().chain(last.offsets.0.keys());
         let mut unseen =
             Offsets(buckets.map(|bucket| (*bucket, base.offsets.get(*bucket))).collect());
@@ -126,8 +148,10 @@ impl Shipper {
         // If a round was in progress, the base includes entries up to its end.
         let mut is_in_round = !last.ends_round;
         loop {
+            let next =
+                self.await_segment(&last.id.next(), time_ms.max(last.complete_ms + 1)).await?;
             let runs;
-            (last, runs) = repository.entries(self.await_segment(&last.id.next()).await?).await?;
+            (Segment { header: last, .. }, runs) = repository.entries(next).await?;
             for run in runs {
                 let wanted = unseen.get(run.bucket);
                 if let Some(entry) = run.entries.iter().find(|entry| entry.offset == wanted) {

@@ -1,0 +1,215 @@
+//! Ships the last writes before a shutdown, and stops the ring's writes when a standby takes its place.
+//!
+//! A stopped primary refuses writes as a standby does, so clients try their next server. It keeps shipping, so that writes
+//! which an unplanned promotion has missed can still be replayed.
+
+use std::time::Duration;
+
+use futures_util::future::join;
+use kvs_macros::boxed;
+use kvs_rng::layout::{Layout, Level, Shipping};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::peers::Request;
+use super::shipper::Shipper;
+use super::state::{Primary, WriteStop};
+use crate::archive::shipping::error::{Result, refused, time};
+use crate::archive::shipping::format::{SegmentId, short_id};
+use crate::archive::shipping::history::{DIR, Succession};
+use crate::archive::shipping::state::Fields;
+
+/// How long the last writes may take to be shipped.
+const FLUSH_MAX: Duration = Duration::from_secs(10);
+/// A flush gives up once the ring has been unavailable for this long, as it is for the last node of a full stop.
+const UNAVAILABLE_MAX: Duration = Duration::from_secs(3);
+/// How long a starting node, or an operator who resumes writes, waits for the storage.
+const CHECK_MAX: Duration = Duration::from_secs(3);
+const PAUSE: Duration = Duration::from_millis(100);
+/// The rounds that ship all earlier writes, whatever the nodes' clocks say. The first may have begun already. The second learns
+/// the latest stamps of the other nodes, and the third collects the entries up to those.
+const ROUNDS: usize = 3;
+
+impl Shipper {
+    /// Waits until all acknowledged writes are shipped, or logs that they may not be. Call it before the node stops.
+    #[boxed]
+    pub async fn flush(&self) {
+        let is_shipping = self.task.ring().is_ok_and(|(_, layout)| layout.shipping().is_on);
+        if !is_shipping || self.repository().is_err() {
+            return;
+        }
+        let until = Instant::now() + FLUSH_MAX;
+        match self.ship_last_writes().await {
+            Ok(until_ms) => {
+                tracing::info!(until = %time(until_ms), "all writes are in the continuous backup")
+            }
+            Err(error) => tracing::error!(
+                %error,
+                shipped_until = self.task.status().until_ms.map(|ms| time(ms).to_string()),
+                "the last writes may be missing from the continuous backup; the cluster ships them when it runs again"
+            ),
+        }
+        // Other nodes that are stopping may need this one as their shipper, or for a majority.
+        if self.task.ring().is_ok_and(|(_, layout)| layout.members().len() > 1) {
+            let _ = tokio::time::timeout_at(until, self.peers.until_unwanted()).await;
+        }
+    }
+
+    /// Waits until the backup has all writes that were acknowledged before the call, and returns a time that includes them.
+    async fn ship_last_writes(&self) -> Result<u64> {
+        let mut problem = None;
+        let ship = async {
+            let (mut wanted_ms, mut available) = (self.task.kvs.now_ms(), Instant::now());
+            // A shipper of release 0.1.2 doesn't hurry.
+            let mut rounds = if self.task.ring()?.0.has_level(Level::V5) { ROUNDS } else { 1 };
+            while available.elapsed() < UNAVAILABLE_MAX {
+                let start = SegmentId::start_of(&self.task.ring()?.1);
+                let look = async {
+                    sleep(PAUSE).await;
+                    self.tail(&start).await
+                };
+                match join(self.peers.ask::<()>(Request::Hurry(wanted_ms)), look).await.1 {
+                    Ok(Some(tail)) if tail.until_ms() >= wanted_ms && rounds == 1 => {
+                        return Ok(tail.until_ms());
+                    }
+                    Ok(Some(tail)) if tail.until_ms() >= wanted_ms => {
+                        (wanted_ms, rounds) = (tail.header.complete_ms + 1, rounds - 1);
+                    }
+                    looked => problem = looked.err().map(|error| error.to_string()),
+                }
+                if self.task.kvs.ready().await.is_ok() {
+                    available = Instant::now();
+                }
+            }
+            Err(refused("too few nodes are running"))
+        };
+        let shipped = timeout(FLUSH_MAX, ship).await;
+        shipped.unwrap_or_else(|_elapsed| {
+            let problem = problem.or(self.task.status().error).map(|it| format!(": {it}"));
+            Err(refused(format!(
+                "the last writes were not shipped within {} s{}",
+                FLUSH_MAX.as_secs(),
+                problem.unwrap_or_default()
+            )))
+        })
+    }
+
+    /// Returns why the ring refuses writes, if it is a stopped primary.
+    pub fn write_stop(&self) -> Option<WriteStop> {
+        let (_, layout) = self.task.ring().ok()?;
+        Primary::of(layout.shipping()).ok()?.write_stop.filter(|_| layout.is_stopped_primary())
+    }
+
+    /// Stops the ring's writes for a planned switch to the standby with the id `successor`, and ships the last ones. Returns a
+    /// time that includes them all. The writes stay stopped after an error, and the call can be repeated.
+    #[boxed]
+    pub async fn stop_writes(&self, successor: &str) -> Result<u64> {
+        let ((node, layout), successor) = (self.task.ring()?, short_id(successor));
+        let status = self.task.status();
+        let problem = match self.write_stop() {
+            Some(stop) if stop.successor == successor => None,
+            Some(stop) => {
+                Some(format!("its writes are stopped for cluster {} already", stop.successor))
+            }
+            None if layout.is_standby() => Some("it is a standby".to_owned()),
+            None if layout.level() < Level::V5 => {
+                Some("it needs feature level 5; run `kvs ring upgrade`".to_owned())
+            }
+            None if self.repository().is_err() => {
+                Some("this node has no continuous backup".to_owned())
+            }
+            None if layout.saver().is_some() => {
+                Some("a restore or a backup is blocking its writes".to_owned())
+            }
+            None if !self.has_chain() || !status.has_record_log => {
+                Some("its backup is waiting for a base".to_owned())
+            }
+            None => status.error.map(|error| format!("its backup is failing: {error}")),
+        };
+        if let Some(problem) = problem {
+            return Err(refused(format!(
+                "the cluster can't hand over, because {problem}. Nothing was changed"
+            )));
+        }
+        if !layout.is_stopped_primary() {
+            tracing::warn!(successor, "stopping writes for a switch to a standby");
+            self.set_write_stop(&layout, Some((successor, false))).await?;
+        }
+        node.await_shipping_state().await?;
+        let until_ms = self.ship_last_writes().await?;
+        if self.task.ring()?.1.shipping().chain != layout.shipping().chain
+            || self.write_stop().is_none()
+        {
+            return Err(refused(
+                "the backup has had a gap, or the writes were resumed; the standby may lack writes",
+            ));
+        }
+        Ok(until_ms)
+    }
+
+    /// Makes a stopped primary accept writes again. If its successor has been promoted, that needs `is_forced`, and deletes
+    /// the record of the promotion. Returns `false` if the writes weren't stopped.
+    #[boxed]
+    pub async fn resume_writes(&self, is_forced: bool) -> Result<bool> {
+        self.check_promotion().await;
+        let ((_, layout), Some(stop)) = (self.task.ring()?, self.write_stop()) else {
+            return Ok(false);
+        };
+        if stop.is_promoted && !is_forced {
+            return Err(refused(format!(
+                "cluster {} has been promoted in place of this one, and the writes of two clusters can't be merged. If no client uses that cluster, add --force. Nothing was changed",
+                stop.successor
+            )));
+        }
+        if stop.is_promoted {
+            let (repository, file) =
+                (self.repository()?, Succession::file(&SegmentId::start_of(&layout).cluster));
+            let deleted = timeout(FLUSH_MAX, repository.delete(DIR, vec![file])).await;
+            deleted.map_err(|elapsed| repository.failed(DIR, elapsed.into()))??;
+        }
+        tracing::warn!(successor = stop.successor, "resuming writes");
+        self.set_write_stop(&layout, None).await.map(|()| true)
+    }
+
+    /// Stops the ring's writes if a standby has replaced it. Call it before the node serves clients. It doesn't wait long,
+    /// because an unreachable storage must never stop writes; the shipper keeps looking.
+    #[boxed]
+    pub async fn check_promotion(&self) {
+        let _ = timeout(CHECK_MAX, self.obey_promotion()).await;
+    }
+
+    pub(super) async fn obey_promotion(&self) -> Result<()> {
+        // The layout is read first, so that this fails if an operator resumes the writes concurrently.
+        let (_, layout) = self.task.ring()?;
+        if layout.level() < Level::V5
+            || !layout.shipping().is_on
+            || self.write_stop().is_some_and(|it| it.is_promoted)
+        {
+            return Ok(());
+        }
+        let cluster = SegmentId::start_of(&layout).cluster;
+        let Some(Succession { successor, .. }) = self.repository()?.succession(&cluster).await?
+        else {
+            return Ok(());
+        };
+        tracing::error!(
+            successor,
+            "a standby has been promoted in place of this cluster, which now refuses writes"
+        );
+        self.set_write_stop(&layout, Some((successor, true))).await
+    }
+
+    /// Stops the writes for a successor, which may have been promoted, or else resumes them.
+    async fn set_write_stop(
+        &self,
+        layout: &Layout,
+        successor: Option<(String, bool)>,
+    ) -> Result<()> {
+        let (state, at_ms) =
+            (layout.shipping(), self.write_stop().map_or(self.task.kvs.now_ms(), |it| it.at_ms));
+        let write_stop =
+            successor.map(|(successor, is_promoted)| WriteStop { successor, at_ms, is_promoted });
+        let next = Shipping { standby_writer: write_stop.as_ref().map(|_| 1), ..state.clone() };
+        let next = Primary { write_stop, ..Primary::of(state)? }.stored_in(&next)?;
+        Ok(self.task.ring()?.0.set_shipping(state.clone(), next).await?)
+    }
+}
