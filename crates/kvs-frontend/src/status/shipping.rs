@@ -1,4 +1,4 @@
-//! The status of a continuous backup and of a standby, as the ports report it.
+//! The status of a continuous backup and of a standby, as the ports report it. Fields that release 0.1.2 lacks are optional.
 
 use kvs::archive::shipping;
 use serde::{Deserialize, Serialize};
@@ -10,31 +10,48 @@ pub struct ContinuousBackup {
     /// The node that ships the logs.
     #[schema(required)]
     pub node: Option<String>,
+    /// The number of the cluster's chain. Null until a node has shipped.
+    pub chain: Option<u64>,
     /// The earliest time since the last gap that can be restored. Null until there is a base.
     #[schema(required)]
     pub from_ms: Option<u64>,
     /// The time up to which the logs are stored.
     #[schema(required)]
     pub until_ms: Option<u64>,
-    /// The time of the newest base. Plain records have no log, so they are restored as of a base.
+    /// The time up to which plain records are stored. Below feature level 5, that is the time of the newest base.
     #[schema(required)]
     pub records_ms: Option<u64>,
-    /// The time since `until_ms`, or else since this node started.
+    /// The time of the newest base.
+    pub base_ms: Option<u64>,
+    /// The time since all writes were last known to be stored, or else since this node started. It stays small on an idle cluster.
     pub lag_ms: u64,
     /// Why shipping is failing.
     #[schema(required)]
     pub error: Option<String>,
-    /// The last gap since the cluster started.
+    /// The last gap or lost object since the cluster started.
     #[schema(required)]
     pub gap: Option<BackupGap>,
+    /// Describes a fork of the cluster's history, until an operator resolves it.
+    pub fork: Option<String>,
 }
 
-/// A break in a continuous backup. The times between it and the next base can't be restored.
+/// A break in a continuous backup, or the loss of one of its objects. Some times before the next base can't be restored.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct BackupGap {
     /// When it was noticed.
     pub at_ms: u64,
     pub reason: String,
+}
+
+/// Why a primary refuses writes: a standby has replaced it, or is about to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct WritesStopped {
+    /// The start of the standby's ID.
+    pub successor: String,
+    /// When the writes were stopped.
+    pub at_ms: u64,
+    /// Whether the backup says that the standby has been promoted. Until then, a planned switch is in progress.
+    pub is_promoted: bool,
 }
 
 /// The status of a cluster that follows the continuous backup of another.
@@ -47,19 +64,26 @@ pub struct StandbyStatus {
     /// The start of the primary's ID.
     #[schema(required)]
     pub cluster: Option<String>,
-    /// The primary's time that all data but plain records has reached.
+    /// The number of the primary's chain that the standby follows.
+    pub chain: Option<u64>,
+    /// The primary's time that the data has reached. For plain records, see `records_ms`.
     #[schema(required)]
     pub time_ms: Option<u64>,
-    /// The time of the plain records, which is that of the last base.
+    /// The time of the plain records. With a primary below feature level 5, that is the time of the last base.
     #[schema(required)]
     pub records_ms: Option<u64>,
-    /// The time since `time_ms`, including the delay, or else since this node started.
+    /// The time since `time_ms`, including the delay, or else since this node started. While the primary is idle, it counts from
+    /// when the primary's next report is due.
     pub lag_ms: u64,
     /// How far the standby stays behind on purpose.
     pub delay_ms: u64,
     /// Why following is failing.
     #[schema(required)]
     pub error: Option<String>,
+    /// Describes a fork of the primary's history, until an operator resolves it.
+    pub fork: Option<String>,
+    /// Why the standby can't tell the primary's retention what it still needs, as with read-only credentials.
+    pub position_error: Option<String>,
 }
 
 /// What a standby is doing.
@@ -68,7 +92,7 @@ pub struct StandbyStatus {
 pub enum StandbyPhase {
     /// It has no base yet, or has just started.
     Waiting,
-    /// It is loading a base, so reads miss keys.
+    /// It is loading a base, so reads are refused. Below feature level 5, they miss keys.
     Loading,
     /// It is applying segments.
     Following,
@@ -78,39 +102,46 @@ pub enum StandbyPhase {
 
 impl From<shipping::ShippingStatus> for ContinuousBackup {
     fn from(status: shipping::ShippingStatus) -> Self {
-        let shipping::ShippingStatus {
-            node,
-            from_ms,
-            until_ms,
-            records_ms,
-            lag_ms,
-            error,
-            gap,
-            ..
-        } = status;
-        let gap = gap.map(|gap| BackupGap { at_ms: gap.at_ms, reason: gap.reason });
-        Self { node, from_ms, until_ms, records_ms, lag_ms, error, gap }
+        Self {
+            chain: Some(status.chain()).filter(|chain| *chain > 0),
+            node: status.node,
+            from_ms: status.from_ms,
+            until_ms: status.until_ms,
+            records_ms: status.records_ms,
+            base_ms: status.base_ms,
+            lag_ms: status.lag_ms,
+            error: status.error,
+            gap: status.gap.map(|gap| BackupGap { at_ms: gap.at_ms, reason: gap.reason }),
+            fork: status.fork,
+        }
+    }
+}
+
+impl From<shipping::WriteStop> for WritesStopped {
+    fn from(stop: shipping::WriteStop) -> Self {
+        Self { successor: stop.successor, at_ms: stop.at_ms, is_promoted: stop.is_promoted }
     }
 }
 
 impl From<shipping::StandbyStatus> for StandbyStatus {
     fn from(status: shipping::StandbyStatus) -> Self {
-        let phase = match status.phase {
-            shipping::StandbyPhase::Waiting => StandbyPhase::Waiting,
-            shipping::StandbyPhase::Loading => StandbyPhase::Loading,
-            shipping::StandbyPhase::Following => StandbyPhase::Following,
-            shipping::StandbyPhase::Promoting => StandbyPhase::Promoting,
-        };
-        let shipping::StandbyStatus {
-            node,
-            cluster,
-            time_ms,
-            records_ms,
-            lag_ms,
-            delay_ms,
-            error,
-            ..
-        } = status;
-        Self { node, phase, cluster, time_ms, records_ms, lag_ms, delay_ms, error }
+        Self {
+            node: status.node,
+            phase: match status.phase {
+                shipping::StandbyPhase::Waiting => StandbyPhase::Waiting,
+                shipping::StandbyPhase::Loading => StandbyPhase::Loading,
+                shipping::StandbyPhase::Following => StandbyPhase::Following,
+                shipping::StandbyPhase::Promoting => StandbyPhase::Promoting,
+            },
+            cluster: status.cluster,
+            chain: status.chain,
+            time_ms: status.time_ms,
+            records_ms: status.records_ms,
+            lag_ms: status.lag_ms,
+            delay_ms: status.delay_ms,
+            error: status.error,
+            fork: status.fork,
+            position_error: status.position_error,
+        }
     }
 }

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use utoipa::ToSchema;
 
 use super::Node;
-use super::shipping::{ContinuousBackup, StandbyStatus};
+use super::shipping::{ContinuousBackup, StandbyStatus, WritesStopped};
 use crate::cluster::{is_standby, may_exist};
 pub use request::RequestError;
 pub use state::{BackupState, Claim};
@@ -44,7 +44,7 @@ pub struct BackupStatus {
     pub last_failure: Option<FailedBackup>,
     /// The number of failed attempts since the last good backup.
     pub failures: u32,
-    /// When the next attempt is due. Null without a schedule, on a standby, and while a backup is running.
+    /// When the next attempt is due. Null without a schedule, on a standby, while writes are stopped, and while a backup is running.
     #[schema(required)]
     pub next_ms: Option<u64>,
     /// Why old backups could not be deleted. Null if the last attempt succeeded.
@@ -68,6 +68,9 @@ pub struct BackupStatus {
     /// Absent unless the cluster is a standby.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyStatus>,
+    /// Absent unless the cluster is a primary that refuses writes in favour of a standby.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub writes_stopped: Option<WritesStopped>,
 }
 
 /// A node's backup settings.
@@ -145,12 +148,17 @@ impl Backups {
         Self { shipping: Some(Arc::new((shipper, standby))), ..self }
     }
 
+    /// Returns the handle that stops and resumes the cluster's writes. A port that runs without the rest of the server has none.
+    pub fn shipper(&self) -> Option<&Shipper> {
+        self.shipping.as_deref().map(|(shipper, _)| shipper)
+    }
+
     /// Returns the handle that promotes the cluster. A port that runs without the rest of the server has none.
     pub fn standby(&self) -> Option<&Standby> {
         self.shipping.as_deref().map(|(_, standby)| standby)
     }
 
-    /// Returns whether the cluster is a standby, which runs no scheduled backups.
+    /// Returns whether the cluster is a standby or a stopped primary. Neither runs scheduled backups.
     pub fn is_standby(&self) -> bool {
         is_standby(&self.kvs)
     }
@@ -165,7 +173,6 @@ impl Backups {
         let (state, now_ms) = (self.remember(None), self.now_ms());
         let waiting =
             self.schedule.as_ref().filter(|_| state.claim.is_none() && !self.is_standby());
-        let continuous = self.shipping.as_deref().and_then(|(shipper, _)| shipper.status());
         BackupStatus {
             schedule: self.schedule.clone(),
             next_ms: waiting.map(|it| state.next_ms(it.every_ms, now_ms)),
@@ -178,8 +185,9 @@ impl Backups {
             skipped: state.skipped,
             pinned: state.pinned,
             evicted: state.evicted,
-            continuous: continuous.map(Into::into),
+            continuous: self.shipper().and_then(Shipper::status).map(Into::into),
             standby: self.standby().and_then(Standby::status).map(Into::into),
+            writes_stopped: self.shipper().and_then(Shipper::write_stop).map(Into::into),
         }
     }
 
@@ -259,6 +267,19 @@ pub async fn status(node: &dyn Node) -> BackupStatus {
 mod tests {
     use super::state::tests::good;
     use super::*;
+
+    #[test]
+    fn the_status_of_release_0_1_2_is_understood() {
+        let json = r#"{"schedule":null,"running":null,"last_good":null,"last_failure":null,"failures":0,"next_ms":null,
+            "retention_failure":null,
+            "continuous":{"node":"a","from_ms":1,"until_ms":3,"records_ms":2,"lag_ms":4,"error":null,"gap":null},
+            "standby":{"node":"a","phase":"following","cluster":"c","time_ms":3,"records_ms":2,"lag_ms":4,"delay_ms":0,"error":null}}"#;
+        let status: BackupStatus = serde_json::from_str(json).unwrap();
+        let (backup, standby) = (status.continuous.unwrap(), status.standby.unwrap());
+        assert_eq!((backup.chain, backup.base_ms, backup.fork), (None, None, None));
+        assert_eq!((standby.chain, standby.fork, standby.position_error), (None, None, None));
+        assert_eq!(status.writes_stopped, None);
+    }
 
     #[tokio::test]
     async fn a_deleted_outdated_or_foreign_state_is_replaced() {
