@@ -287,6 +287,24 @@ impl Connection {
         self.query(cmd("RING.PROMOTE").arg(options), true).await
     }
 
+    /// Requests a scheduled backup now, and returns the time of the request.
+    #[doc(hidden)]
+    pub async fn request_backup(&self) -> Result<u64> {
+        self.query(&cmd("RING.BACKUPNOW"), true).await
+    }
+
+    /// Stops a primary's writes for a switch to the cluster `standby`, and returns a time that includes them all.
+    #[doc(hidden)]
+    pub async fn begin_switch(&self, standby: &str) -> Result<u64> {
+        self.query(cmd("RING.SWITCH").arg(standby), true).await
+    }
+
+    /// Makes a stopped primary accept writes again. Returns `false` if its writes weren't stopped.
+    #[doc(hidden)]
+    pub async fn resume_primary(&self, is_forced: bool) -> Result<bool> {
+        self.query(cmd("RING.RESUME").arg(is_forced.then_some("FORCE")), true).await
+    }
+
     /// Returns the load of all nodes, and the `count` hottest and biggest keys, as JSON.
     ///
     /// ```no_run

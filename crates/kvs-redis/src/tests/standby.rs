@@ -153,7 +153,9 @@ async fn a_move_of_database_0_continues_after_the_promotion() {
 async fn searches_logins_waiters_and_flushes_follow_the_primary() {
     use std::ops::ControlFlow;
 
-    use kvs::archive::shipping::{Change, ChangeFilter, Shipper, Standby, StandbyConfig};
+    use kvs::archive::shipping::{
+        Change, ChangeFilter, PromoteOptions, Selector, Shipper, Standby, StandbyConfig,
+    };
     use kvs::env::Background;
     use kvs_transfer::location::Location;
 
@@ -206,7 +208,7 @@ async fn searches_logins_waiters_and_flushes_follow_the_primary() {
     }
 
     let filter = ChangeFilter {
-        cluster: None,
+        selector: Selector::default(),
         times: 0..=u64::MAX,
         database: None,
         prefix: None,
@@ -220,7 +222,8 @@ async fn searches_logins_waiters_and_flushes_follow_the_primary() {
     repository.changes(&filter, &mut add).await.unwrap();
     assert_eq!(flushes, [Database::new(2)]);
 
-    eventually(async || standby.promote(None).await.unwrap().is_some()).await;
+    let options = PromoteOptions { is_rehearsal: true, ..PromoteOptions::default() };
+    eventually(async || standby.promote(options).await.unwrap().is_some()).await;
     raw.prepare("HSET h:2 name Arsenal").await;
     eventually(async || raw.run(searches).await.contains("h:2")).await;
     ring.stop().await;

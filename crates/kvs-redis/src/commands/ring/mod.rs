@@ -1,14 +1,14 @@
 //! Ring administration: status, membership and placement changes, upgrades, compaction, scrubs, and the steps of a backup.
+//!
+//! - `backups`: scheduled backups, and the switch to a standby.
 
+mod backups;
 pub(crate) mod database;
 pub(super) mod rows;
 
 use std::sync::Arc;
 
-use kvs::archive::shipping::{ShippingError, Until};
 use kvs::cluster::{Change, Layout, Node, NodeId, ProposeError, Quorum};
-use kvs_frontend::message::one_line;
-use kvs_frontend::status::backups;
 use kvs_frontend::status::disk::ScrubReport;
 use kvs_frontend::status::ring_plan::RingPlan;
 use serde_json::json;
@@ -242,38 +242,6 @@ async fn status(call: &mut Call, _: Request) -> CommandResult {
     Ok(())
 }
 
-/// `RING.BACKUPS`: the same JSON as `GET /v1/backups` on the HTTP port.
-async fn backup_status(call: &mut Call, _: Request) -> CommandResult {
-    let status = backups::status(&*call.server.node).await;
-    call.reply.bulk(json!(status).to_string());
-    Ok(())
-}
-
-/// `RING.PROMOTE [LATEST|UNTIL ms|FORCE]`
-async fn promote(call: &mut Call, request: Request) -> CommandResult {
-    let ([_], mut options) = args_and_options(request, "ring.promote")?;
-    let (until, is_forced) = if options.next_is("LATEST") {
-        (Some(Until::Latest), false)
-    } else if options.next_is("UNTIL") {
-        (Some(Until::Time(number(&options.value()?)?)), false)
-    } else {
-        (None, options.next_is("FORCE"))
-    };
-    options.end()?;
-    let standby = call.server.node.backups().and_then(backups::Backups::standby);
-    let standby = standby.ok_or_else(|| ErrorReply::new("ERR this server runs no standby"))?;
-    let promoted =
-        if is_forced { standby.force_promotion().await } else { standby.promote(until).await };
-    match promoted {
-        Ok(Some(promotion)) => call.reply.bulk(json!(promotion).to_string()),
-        Ok(None) => call.reply.null(),
-        Err(ShippingError::Layout(error)) => return Err(propose_error(error)),
-        Err(ShippingError::Store(kvs::Error::Dba(error))) => return Err(error.into()),
-        Err(error) => return Err(ErrorReply::new(format!("ERR {}", one_line(&error)))),
-    }
-    Ok(())
-}
-
 /// Audits the steps of a backup, except for its heartbeats.
 fn audit_backup(request: &Request) -> Audit {
     match request.get(1) {
@@ -299,8 +267,10 @@ fn audit_restore(request: &Request) -> Audit {
 pub(crate) const COMMANDS: Group = Group {
     name: "ring",
     commands: &[
+        Command::new("RING.BACKUPNOW", 1, "", "Requests a scheduled backup now. Returns the time of the request, in Unix milliseconds.",
+            &[Admin, NoScript, NoMulti], &[], run!(backups::request_backup)),
         Command::new("RING.BACKUPS", 1, "", "Returns the status of backups and of a standby, as JSON.",
-            &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(backup_status)).audit(|_| Audit::Never),
+            &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(backups::status)).audit(|_| Audit::Never),
         Command::new("RING.CANCEL", 1, "", "Cancels the current rebalance.",
             &[Admin, NoScript, NoMulti], &[], run!(cancel)),
         Command::new("RING.COMPACT", 1, "", "Reclaims the disk space of deleted data on this node.",
@@ -313,9 +283,9 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("RING.PLAN", -2, "JOIN [WEIGHT n] [ZONE zone]|LEAVE node|QUORUM n,w,r|PLACE node [WEIGHT n] [ZONE zone]",
             "Returns the data that a change would move, as JSON, without applying it.",
             &[ReadOnly, NoMulti, OnlyDatabase0, TypedClient, ReturnsText], &[], run!(plan)).needs(Needs::Admin).audit(|_| Audit::Never),
-        Command::new("RING.PROMOTE", -1, "[LATEST|UNTIL ms|FORCE]",
+        Command::new("RING.PROMOTE", -1, "[LATEST|UNTIL ms|FORCE] [REHEARSAL]",
             "Promotes a standby. Returns the result as JSON, or nil while it is in progress.",
-            &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(promote)),
+            &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(backups::promote)),
         Command::new("RING.QUORUM", 2, "n,w,r", "Changes the replication factor and quorums, and starts a rebalance.",
             &[Admin, NoScript, NoMulti], &[], run!(quorum)),
         Command::new("RING.REMOVE", -2, "node [ACCEPT-LOSS]", "Removes a permanently lost node immediately.",
@@ -324,6 +294,9 @@ pub(crate) const COMMANDS: Group = Group {
             &[Admin, NoScript, NoMulti], &[], run!(reset_clock)),
         Command::new("RING.RESTORE", 2, "request", "Executes an encoded step of a restore that replaces the cluster's data.",
             &[Write, Admin, NoScript, NoMulti, OnlyDatabase0, TypedClient], &[], run!(restore)).audit(audit_restore),
+        Command::new("RING.RESUME", -1, "[FORCE]",
+            "Makes a primary accept writes again after a switch or a promotion. Returns 0 if its writes were not stopped.",
+            &[Admin, NoScript, NoMulti], &[], run!(backups::resume)),
         Command::new("RING.SCRUB", -1, "[STATUS|ACCEPT-LOSS]",
             "Starts a scrub on all members, reports on it, or deletes what a node without replicas can't read. Returns JSON.",
             &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(scrub)).audit(audit_scrub),
@@ -332,6 +305,9 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write, Admin, NoMulti, OnlyDatabase0, TypedClient], &[], run!(snapshot)).audit(audit_backup),
         Command::new("RING.STATUS", 1, "", "Returns the state of the ring and its members, as JSON.",
             &[Loading, Stale, NoMulti, ReturnsText], &[], run!(status)).needs(Needs::Login),
+        Command::new("RING.SWITCH", 2, "standby-id",
+            "Stops a primary's writes for a switch to a standby, and ships the last ones. Returns a time that includes them all.",
+            &[Admin, NoScript, NoMulti], &[], run!(backups::switch)),
         Command::new("RING.UPGRADE", 1, "", "Raises the feature level after all nodes have been upgraded.",
             &[Admin, NoScript, NoMulti], &[], run!(upgrade)),
         Command::new("RING.WRITES", -2, "STOP id client|KEEP id|RESUME id",
