@@ -102,6 +102,13 @@ impl Repository {
         }))
     }
 
+    /// Returns the time up to which the chain of the segment `known` is complete, if its last segment is intact.
+    pub(super) async fn end_ms(&self, known: &SegmentId) -> Result<Option<u64>> {
+        let last = self.last_after(known).await?.unwrap_or_else(|| known.clone());
+        let Some(last) = intact(self.existing_segment(&last).await)? else { return Ok(None) };
+        Ok(Some(self.watermark_of(&last).await?.unwrap_or(last).header.complete_ms))
+    }
+
     pub(super) async fn base(&self, id: &BaseId) -> Result<Object<Base>> {
         let base: Object<Base> =
             self.read(&id.name()).await?.ok_or_else(|| self.unusable(&id.name(), MISSING))?;

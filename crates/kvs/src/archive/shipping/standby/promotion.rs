@@ -107,9 +107,17 @@ impl Standby {
             Selector { cluster, chain: chain.map(|it| it.chain), target: None },
             self.task.status().last,
         );
-        let located =
-            timeout(LOCATE_MAX, config.repository.locate_from(&selector, until, Some(&known)))
-                .await;
+        let locate = async {
+            // Retention keeps the standby's segments even if their base is gone.
+            if let Until::Time(ms) = until
+                && chain.is_some_and(|it| it.is_in_chain_of(&known))
+                && config.repository.end_ms(&known).await? >= Some(ms)
+            {
+                return Ok(ms);
+            }
+            config.repository.locate_from(&selector, until, Some(&known)).await.map(|it| it.time_ms)
+        };
+        let located = timeout(LOCATE_MAX, locate).await;
         // The follower is still running, so this check comes last.
         let reached = Writer::new(&self.task, writer, source.load)?.checkpoint().await?.time_ms;
         let reached = reached.max(source.base.as_ref().map_or(0, |base| base.time_ms));
@@ -120,7 +128,7 @@ impl Standby {
             )));
         }
         match located {
-            Ok(Ok(point)) => Ok(point.time_ms),
+            Ok(Ok(time_ms)) => Ok(time_ms),
             Ok(Err(
                 error @ (ShippingError::OutsideSpan { .. } | ShippingError::SeveralClusters { .. }),
             )) => Err(error),
