@@ -1,151 +1,11 @@
-//! Log shipping, with a storage that fails at chosen points.
+//! What a replay and a standby contain.
 
-use std::collections::BTreeMap;
-use std::io;
-use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
-use std::time::Duration;
-
-use async_trait::async_trait;
 use futures_util::TryStreamExt;
-use kvs::archive::shipping::{
-    LocalFile, Repository, Shipper, Standby, StandbyConfig, Storage, Until,
-};
 use kvs::internal::{IMPORT_PREFIX, suspended_ttl};
-use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition, Kvs, Raw};
-use kvs_core::env::Background;
-use kvs_testkit::until;
-use parking_lot::Mutex;
-use tempfile::TempDir;
+use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition, Raw};
 
-use crate::nodes::{cluster, start_node};
-
-/// Segments in memory, and archives in a directory.
-struct Objects {
-    dir: TempDir,
-    objects: Mutex<BTreeMap<String, Vec<u8>>>,
-    /// The number of objects that can still be created.
-    capacity: AtomicUsize,
-}
-
-#[async_trait]
-impl Storage for Objects {
-    fn describe(&self, name: &str) -> String {
-        name.to_owned()
-    }
-
-    async fn create(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
-        self.capacity
-            .fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1))
-            .or(Err(io::ErrorKind::StorageFull))?;
-        assert!(self.objects.lock().insert(name.to_owned(), bytes).is_none());
-        Ok(true)
-    }
-
-    async fn read(&self, name: &str, _: u64) -> io::Result<Option<Vec<u8>>> {
-        Ok(self.objects.lock().get(name).cloned())
-    }
-
-    async fn list(&self, dir: &str, after: &str) -> io::Result<Vec<String>> {
-        let objects = self.objects.lock();
-        let files = objects.keys().filter_map(|name| name.strip_prefix(dir)?.strip_prefix('/'));
-        Ok(files.filter(|file| *file > after).map(str::to_owned).collect())
-    }
-
-    async fn delete(&self, _: &str, _: Vec<String>) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
-    async fn fetch(&self, name: &str) -> io::Result<LocalFile> {
-        Ok(Box::new(self.dir.path().join(name)))
-    }
-}
-
-/// One node that ships its logs.
-struct Primary {
-    kvs: Kvs,
-    shipper: Shipper,
-    repository: Repository,
-    _task: Background,
-    storage: Arc<Objects>,
-}
-
-impl Primary {
-    async fn start() -> Self {
-        let storage = Arc::new(Objects {
-            dir: TempDir::new().unwrap(),
-            objects: Mutex::default(),
-            capacity: usize::MAX.into(),
-        });
-        let (kvs, repository) =
-            (start_node(storage.dir.path()).await, Repository::new(storage.clone()));
-        // This write bypasses the log.
-        kvs.increment("bank", 100).await.unwrap();
-        let shipper = Shipper::new(&kvs, Some(repository.clone()));
-        let running = shipper.clone();
-        let _task = Background::run(async move { running.run().await });
-        until("the chain begins", async || shipper.has_chain()).await;
-        Self { kvs, shipper, repository, _task, storage }
-    }
-
-    fn dir(&self) -> &Path {
-        self.storage.dir.path()
-    }
-
-    async fn add_base(&self, name: &str) {
-        let saved = self.shipper.save_base(&self.dir().join(name)).await.unwrap();
-        self.shipper.publish_base(saved, name).await.unwrap();
-    }
-
-    /// Lets the shipper store `count` more segments, and waits until the next one fails.
-    async fn allow(&self, count: usize) {
-        let stored = self.storage.objects.lock().len();
-        self.storage.capacity.store(count, SeqCst);
-        until("the storage is full", async || {
-            self.storage.objects.lock().len() >= stored + count
-                && self.shipper.status().unwrap().error.is_some()
-        })
-        .await;
-    }
-
-    async fn replayed(&self, until: Until) -> Kvs {
-        let (point, path) =
-            (self.repository.locate(None, until).await.unwrap(), self.dir().join("replayed"));
-        self.repository
-            .replay(&point, &path, kvs::ReserveGuard::default(), &mut |_| {})
-            .await
-            .unwrap();
-        let copy = Kvs::memory();
-        copy.load(path, |_| {}).await.unwrap();
-        copy
-    }
-
-    async fn standby(&self, nodes: &[Kvs]) -> (Standby, Vec<Background>) {
-        let config = StandbyConfig {
-            repository: self.repository.clone(),
-            cluster: None,
-            delay: Duration::ZERO,
-        };
-        let (mut last, mut tasks) = (None, Vec::new());
-        for kvs in nodes {
-            let standby =
-                last.insert(Standby::start(kvs, Some(config.clone())).await.unwrap()).clone();
-            tasks.push(Background::run(async move { standby.run().await }));
-        }
-        (last.unwrap(), tasks)
-    }
-
-    async fn caught_up(&self, standby: &Standby) {
-        let now_ms = self.kvs.now_ms() + 100;
-        until("the standby catches up", async || standby.status().unwrap().time_ms > Some(now_ms))
-            .await;
-    }
-}
-
-async fn coins(kvs: &Kvs, name: &str) -> i64 {
-    kvs.register(name).get().await.unwrap().unwrap_or(0)
-}
+use super::*;
+use crate::nodes::cluster;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn transactions_across_buckets_and_rounds_of_several_segments_are_whole_or_absent() {
@@ -169,7 +29,7 @@ async fn transactions_across_buckets_and_rounds_of_several_segments_are_whole_or
     }
 
     primary.allow(1).await;
-    until("the promotion", async || standby.promote(None).await.unwrap().is_some()).await;
+    promote(&standby, true).await;
     // A round may have ended between two of the payments.
     let paid = coins(&second[0], "ann").await;
     assert!(paid < 10);
@@ -180,10 +40,7 @@ async fn transactions_across_buckets_and_rounds_of_several_segments_are_whole_or
     }
 
     primary.storage.capacity.store(usize::MAX, SeqCst);
-    until("shipping resumes", async || {
-        primary.shipper.status().unwrap().until_ms > times.last().copied()
-    })
-    .await;
+    until("shipping resumes", async || primary.status().until_ms > times.last().copied()).await;
     for time_ms in [times[0] - 1, times[1] - 1, times[1], times[2] - 2] {
         let copy = primary.replayed(Until::Time(time_ms)).await;
         assert_eq!(coins(&copy, "bank").await + coins(&copy, "ann").await, 100);
@@ -204,10 +61,7 @@ async fn a_retry_counts_once_after_a_replay() {
     credit(&primary.kvs, "deleted").await;
     primary.kvs.register::<i64>("deleted").delete().await.unwrap();
     let now_ms = primary.kvs.now_ms();
-    until("the writes are shipped", async || {
-        primary.shipper.status().unwrap().until_ms > Some(now_ms)
-    })
-    .await;
+    until("the writes are shipped", async || primary.status().until_ms > Some(now_ms)).await;
 
     let copy = primary.replayed(Until::Latest).await;
     for (name, expected) in [("in the base", 1), ("in the log", 1), ("deleted", 0)] {
@@ -238,7 +92,7 @@ async fn imported_keys_expire_after_a_promotion() {
 
     let (standby, _tasks) = primary.standby(&nodes).await;
     primary.caught_up(&standby).await;
-    until("the promotion", async || standby.promote(None).await.unwrap().is_some()).await;
+    promote(&standby, true).await;
     for name in ["in the base", "extended"] {
         let lifetime = copy.entities().lifetime(name, &options).await.unwrap();
         assert_eq!(lifetime.unwrap().end_ms, Some(LATE_MS), "{name}");
@@ -259,18 +113,16 @@ async fn an_unfinished_restore_is_not_replayed_read_or_called_consistent() {
     }
     primary.caught_up(&standby).await;
     assert!(second[0].register::<i64>("bank").get().await.unwrap_err().is_retryable());
-    let point = primary.repository.locate(None, Until::Latest).await.unwrap();
+    let point = primary.repository.locate(&Selector::default(), Until::Latest).await.unwrap();
     let (path, reserve) = (primary.dir().join("partial"), kvs::ReserveGuard::default());
     let error = primary.repository.replay(&point, &path, reserve, &mut |_| {}).await.unwrap_err();
     assert!(error.to_string().contains("restore was unfinished") && !path.exists(), "{error}");
-    until("the promotion", async || standby.promote(None).await.unwrap().is_some()).await;
-    assert!(!standby.promote(None).await.unwrap().unwrap().is_consistent);
+    assert!(!promote(&standby, true).await.is_consistent);
     assert_eq!(coins(&second[0], "bank").await, 0);
 
     assert!(kvs.abort_restore().await.unwrap());
     let aborted_ms = Some(kvs.now_ms() + 100);
-    until("the abort is shipped", async || primary.shipper.status().unwrap().until_ms > aborted_ms)
-        .await;
+    until("the abort is shipped", async || primary.status().until_ms > aborted_ms).await;
     assert_eq!(coins(&primary.replayed(Until::Latest).await, "bank").await, 0);
 }
 
@@ -278,7 +130,7 @@ async fn an_unfinished_restore_is_not_replayed_read_or_called_consistent() {
 async fn segments_that_vanish_without_an_error_are_a_gap() {
     let primary = Primary::start().await;
     primary.storage.objects.lock().clear();
-    until("the gap is reported", async || primary.shipper.status().unwrap().gap.is_some()).await;
+    until("the gap is reported", async || primary.status().gap.is_some()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -305,10 +157,9 @@ async fn a_standby_follows_ranks_files_and_records_and_starts_again_after_a_gap(
     }
     kvs.delete("old").await.unwrap();
     kvs.put("new", &2_u8).await.unwrap();
-    primary.add_base("second").await;
     kvs.files("replays").put_bytes("final", b"2:1").await.unwrap();
     primary.caught_up(&standby).await;
-    until("the records are updated", async || records().await == (None, Some(2))).await;
+    assert_eq!(records().await, (None, Some(2)));
     assert_eq!(
         (rank().await, file("final").await.unwrap()),
         (cup.rank(&7).await.unwrap(), b"2:1".to_vec())
@@ -320,13 +171,15 @@ async fn a_standby_follows_ranks_files_and_records_and_starts_again_after_a_gap(
     kvs.flush_buckets(&kvs::CallOptions::default()).await.unwrap();
     kvs.files("replays").put_bytes("rematch", b"0:0").await.unwrap();
     until("the entries are dropped", async || logs.held_bytes() == 0).await;
+    until("the gap is reported early", async || primary.status().gap.is_some()).await;
     logs.limit_retention(u64::MAX);
     primary.storage.capacity.store(usize::MAX, SeqCst);
     until("a new chain begins", async || primary.shipper.needs_base().await).await;
-    assert!(primary.shipper.status().unwrap().gap.is_some());
-    primary.add_base("third").await;
-    let promoted =
-        until("the promotion", async || standby.promote(None).await.is_ok_and(|it| it.is_some()));
+    assert!(primary.status().gap.is_some());
+    primary.add_base("second").await;
+    let promoted = until("the promotion", async || {
+        standby.promote(PromoteOptions::default()).await.is_ok_and(|it| it.is_some())
+    });
     // The directory exists before and after the reload.
     let missed = async {
         let mut reads = tokio::time::interval(Duration::from_millis(2));
@@ -356,7 +209,7 @@ async fn a_moved_database_stays_closed_after_a_promotion_and_a_restore() {
     let mut copies = vec![start_node(&primary.dir().join("standby")).await];
     let (standby, _tasks) = primary.standby(&copies).await;
     primary.caught_up(&standby).await;
-    until("the promotion", async || standby.promote(None).await.unwrap().is_some()).await;
+    promote(&standby, true).await;
     for replaces in [false, true] {
         let copy = start_node(&primary.dir().join(replaces.to_string())).await;
         let options = kvs::archive::RestoreOptions::default().replace(replaces);
@@ -367,4 +220,54 @@ async fn a_moved_database_stays_closed_after_a_promotion_and_a_restore() {
         let error = copy.increment("wallet", 5).await.unwrap_err();
         assert!(error.to_string().contains("has moved to database 1"), "{error}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_are_shipped_once_the_level_is_raised() {
+    let dir = TempDir::new().unwrap();
+    let mut config = node_config(&dir.path().join("node"));
+    config.node.level = Level::V4;
+    let primary = Primary::on(Kvs::cluster(config.clone()).await.unwrap(), Objects::new()).await;
+    let (kvs, nodes) = (&primary.kvs, [start_node(&dir.path().join("standby")).await]);
+    kvs.put("deleted", &1_u8).await.unwrap();
+    primary.add_base("level 4").await;
+    let (standby, _tasks) = primary.standby(&nodes).await;
+    primary.caught_up(&standby).await;
+    kvs.delete("deleted").await.unwrap();
+    kvs.put("before", &2_u8).await.unwrap();
+    assert!(
+        primary
+            .repository
+            .locate(&Selector::default(), Until::Latest)
+            .await
+            .unwrap()
+            .has_old_records
+    );
+    assert!(primary.storage.names("log/history").is_empty());
+
+    kvs.node().unwrap().upgrade().await.unwrap();
+    primary.shipper.flush().await;
+    until("a base is wanted", async || primary.shipper.needs_base().await).await;
+    kvs.put("changed", &3_u8).await.unwrap();
+    let saved = primary.shipper.save_base(&primary.dir().join("level 5")).await.unwrap();
+    kvs.put("changed", &4_u8).await.unwrap();
+    kvs.put_for("expiring", &5_u8, Duration::from_secs(3_600)).await.unwrap();
+    primary.caught_up(&standby).await;
+    primary.shipper.publish_base(saved, "level 5").await.unwrap();
+    let now_ms = Some(kvs.now_ms());
+    until("the records are current", async || standby.status().unwrap().records_ms > now_ms).await;
+    for copy in [&nodes[0], &primary.replayed(Until::Latest).await] {
+        for (key, value) in
+            [("deleted", None), ("before", Some(2)), ("changed", Some(4)), ("expiring", Some(5))]
+        {
+            assert_eq!(copy.get::<u8>(key).await.unwrap(), value, "{key}");
+        }
+    }
+    assert_eq!(primary.status().gap, None);
+
+    config.dir = dir.path().join("old standby");
+    let (old, _tasks) = primary.standby(&[Kvs::cluster(config).await.unwrap()]).await;
+    let is_refused = |error: String| error.contains("kvs ring upgrade");
+    until("the level is refused", async || old.status().unwrap().error.is_some_and(is_refused))
+        .await;
 }

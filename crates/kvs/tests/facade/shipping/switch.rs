@@ -1,0 +1,95 @@
+//! A standby takes the place of its primary.
+
+use kvs::DbaError;
+
+use super::*;
+
+fn id(kvs: &Kvs) -> String {
+    kvs.node().unwrap().layout().unwrap().cluster().to_string()
+}
+
+async fn is_refused(kvs: &Kvs) -> bool {
+    matches!(kvs.register::<i64>("late").set(&1).await, Err(DbaError::Standby))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_planned_switch_loses_no_write_and_the_successor_takes_over_the_backup() {
+    let old = Primary::start().await;
+    old.add_base("old").await;
+    let nodes =
+        [start_node(&old.dir().join("one")).await, start_node(&old.dir().join("two")).await];
+    let ((standby, _tasks), (second, _more)) =
+        (old.standby(&nodes[..1]).await, old.standby(&nodes[1..]).await);
+    until("the base is seen", async || old.status().from_ms.is_some()).await;
+    let mut acknowledged = (0, 0);
+    let write = async {
+        while let Ok(count) = old.kvs.increment("orders", 1).await {
+            acknowledged.0 = count;
+            if old.kvs.put("last order", &count).await.is_ok() {
+                acknowledged.1 = count;
+            }
+        }
+    };
+    let stop = async {
+        old.caught_up(&standby).await;
+        old.shipper.stop_writes(&id(&nodes[0])).await.unwrap()
+    };
+    let ((), until_ms) = tokio::join!(write, stop);
+    assert!(old.shipper.stop_writes(&id(&nodes[1])).await.is_err());
+    assert!(
+        old.shipper.stop_writes(&id(&nodes[0])).await.unwrap() >= until_ms
+            && is_refused(&old.kvs).await
+    );
+    let promotion = promote(&standby, false).await;
+    assert!(promotion.time_ms >= until_ms && promotion.fence == Fence::Recorded);
+    assert_eq!(coins(&nodes[0], "orders").await, acknowledged.0);
+    assert!(nodes[0].get::<i64>("last order").await.unwrap() >= Some(acknowledged.1));
+    assert!(old.shipper.resume_writes(false).await.is_err());
+
+    let new = Primary::on(nodes[0].clone(), old.storage.clone()).await;
+    new.add_base("new").await;
+    new.ship_coins(7).await;
+    assert_eq!(coins(&new.replayed(Until::Latest).await, "bank").await, 7);
+    assert_eq!(coins(&new.replayed(Until::Time(until_ms)).await, "bank").await, 100);
+    let bank = nodes[1].register::<i64>("bank");
+    until("the second standby follows the successor", async || {
+        matches!(bank.get().await, Ok(Some(7)))
+    })
+    .await;
+    assert_eq!(second.status().unwrap().fork, None);
+    new.prune("new").await;
+    assert!(!new.dir().join("old").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_stops_the_old_primary_unless_it_is_a_rehearsal() {
+    let primary = Primary::start().await;
+    primary.add_base("base").await;
+    let rehearsal = [start_node(&primary.dir().join("rehearsal")).await];
+    let (standby, _tasks) = primary.standby(&rehearsal).await;
+    primary.caught_up(&standby).await;
+    assert_eq!(promote(&standby, true).await.fence, Fence::Skipped);
+    primary.shipper.check_promotion().await;
+    primary.ship_coins(1).await;
+
+    let (nodes, storage) =
+        ([start_node(&primary.dir().join("standby")).await], primary.storage.read_only());
+    let (standby, _tasks) = follow(storage.clone(), &nodes, Duration::ZERO).await;
+    primary.caught_up(&standby).await;
+    assert!(standby.status().unwrap().position_error.is_some());
+    assert_eq!(
+        (promote(&standby, false).await.fence, coins(&nodes[0], "bank").await),
+        (Fence::Pending, 1)
+    );
+    storage.is_read_only.store(false, SeqCst);
+    until("the old primary stops", async || is_refused(&primary.kvs).await).await;
+    assert!(
+        primary.shipper.write_stop().unwrap().is_promoted
+            && primary.shipper.resume_writes(false).await.is_err()
+    );
+
+    assert!(primary.shipper.resume_writes(true).await.unwrap());
+    primary.shipper.check_promotion().await;
+    primary.ship_coins(2).await;
+    assert_eq!(coins(&primary.replayed(Until::Latest).await, "bank").await, 2);
+}
