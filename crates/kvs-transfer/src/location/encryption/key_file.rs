@@ -14,7 +14,7 @@ use super::keys::Keys;
 use crate::location::LOG_TARGET;
 use crate::location::name::timestamp;
 
-/// The maximum size of a key file. That is over a hundred keys with their comments.
+/// The maximum size of a key file. That is over a hundred post-quantum keys with their comments.
 const FILE_BYTES_MAX: u64 = 256 << 10;
 
 /// An age identity file. Its first key encrypts, and all its keys decrypt. Clones share what was last read.
@@ -37,9 +37,10 @@ impl KeyFile {
         Self { path, last: Arc::default() }
     }
 
-    /// Writes a new key to a private file, which must not exist. Returns the public key.
+    /// Writes a new X25519 key to a private file, which must not exist. Returns the public key.
+    #[expect(deprecated, reason = "only recent releases of the age tools read post-quantum keys")]
     pub fn generate(path: &Path) -> Result<String> {
-        let (key, name) = (age::pq::Identity::generate(), path.display());
+        let (key, name) = (age::x25519::Identity::generate(), path.display());
         let (public, now) = (key.to_public().to_string(), timestamp(Env::system().clock.now_ms()));
         let text = format!(
             "# created: {now}\n# public key: {public}\n{}\n",
@@ -58,7 +59,7 @@ impl KeyFile {
 
     /// Reads the file, and returns the start of the public key that encrypts. It blocks.
     pub fn check(&self) -> Result<String> {
-        Ok(self.keys()?.first.name.clone())
+        Ok(self.keys()?.first.name.to_string())
     }
 
     pub(super) fn path(&self) -> &Path {

@@ -4,10 +4,9 @@ use age::{Identity, IdentityFile, NoCallbacks};
 use kvs_frontend::parse::encoding;
 
 use super::is_encrypted;
+use super::key_name::KeyName;
 
-/// How much of a public key a message shows. A post-quantum one has almost 2,000 characters.
-const SHOWN_CHARS: usize = 24;
-const ADVICE: &str = "create a key with `kvs dump keygen FILE` or `age-keygen -pq`";
+const ADVICE: &str = "create a key with `kvs dump keygen FILE` or `age-keygen`";
 
 /// The keys of one file.
 pub(super) struct Keys {
@@ -21,8 +20,7 @@ pub(super) struct Key {
     /// A file with only this key, from which the library derives the recipient.
     pub(super) file: IdentityFile<NoCallbacks>,
     pub(super) identity: Box<dyn Identity + Send + Sync>,
-    /// The start of the public key.
-    pub(super) name: String,
+    pub(super) name: KeyName,
 }
 
 impl Keys {
@@ -54,7 +52,7 @@ impl Keys {
 
     /// Lists the public keys for a message.
     pub(super) fn names(&self) -> String {
-        Vec::from_iter(self.iter().map(|key| key.name.as_str())).join(", ")
+        Vec::from_iter(self.iter().map(|key| key.name.to_string())).join(", ")
     }
 }
 
@@ -63,7 +61,7 @@ impl Key {
         let parse = || IdentityFile::from_buffer(line.as_bytes()).ok();
         let (file, mut public) = (parse()?, Vec::new());
         file.write_recipients_file(&mut public).ok()?;
-        let name = format!("{:.SHOWN_CHARS$}…", String::from_utf8_lossy(&public));
+        let name = KeyName::of(&public)?;
         Some(Self { file, identity: parse()?.into_identities().ok()?.pop()?, name })
     }
 }
@@ -73,7 +71,6 @@ fn describe(line: &str) -> &'static str {
     const KINDS: &[(&str, &str)] = &[
         ("age1", "a public key instead of a secret key"),
         ("Public key:", "a public key instead of a secret key"),
-        ("AGE-SECRET-KEY-1", "an X25519 key instead of a post-quantum key"),
         ("AGE-SECRET-KEY-", "a truncated or mistyped key"),
         ("AGE-PLUGIN-", "an unsupported plugin's key"),
         ("-----BEGIN", "an unsupported SSH, PEM or passphrase-protected key"),

@@ -4,6 +4,7 @@
 //! bytes, whatever its name.
 //!
 //! - `key_file`: the keys, and their rotation. `keys`: the syntax of their file. `stream`: encrypts and decrypts.
+//! - `key_name`: says in the header which key an object needs.
 //! - `disabled`: stands in for them in a build without the `s3` feature.
 
 #[cfg(not(feature = "s3"))]
@@ -11,10 +12,13 @@ mod disabled;
 #[cfg(feature = "s3")]
 mod key_file;
 #[cfg(feature = "s3")]
+mod key_name;
+#[cfg(feature = "s3")]
 mod keys;
 #[cfg(feature = "s3")]
 mod stream;
-#[cfg(all(test, feature = "s3"))]
+#[cfg(test)]
+#[cfg(feature = "s3")]
 mod tests;
 
 use std::fs::File;

@@ -10,6 +10,8 @@ use kvs_frontend::message::one_line;
 use parking_lot::Mutex;
 
 use super::KeyFile;
+use super::key_name::{KeyName, Named};
+use super::keys::Keys;
 use crate::location::Payload;
 
 /// The format adds a tag to each chunk of this size. An empty payload has one chunk.
@@ -32,8 +34,9 @@ impl KeyFile {
     pub(in crate::location) fn encrypt(&self, plain: Payload) -> io::Result<Payload> {
         let keys = self.keys().map_err(|failure| denied(one_line(&failure)))?;
         let recipients = keys.first.file.to_recipients().map_err(io::Error::other)?;
-        let encryptor =
-            Encryptor::with_recipients(recipients.iter().map(|it| &**it as &dyn Recipient));
+        let name = &keys.first.name;
+        let named = Vec::from_iter(recipients.iter().map(|it| Named { recipient: &**it, name }));
+        let encryptor = Encryptor::with_recipients(named.iter().map(|it| it as &dyn Recipient));
         let output = Queue::default();
         let writer = encryptor.map_err(io::Error::other)?.wrap_output(output.clone())?;
         let size = output.size() as u64 + plain.size + size_of_tags(plain.size);
@@ -94,8 +97,7 @@ impl Write for Queue {
 /// Decrypts `input` to `output`. The caller names the object in an error.
 ///
 /// # Errors
-/// [`ErrorKind::InvalidData`] if the object is damaged, and [`ErrorKind::PermissionDenied`] if no key fits. An altered byte in
-/// the header's wrapped key can't be told from a wrong key.
+/// [`ErrorKind::InvalidData`] if the object is damaged, and [`ErrorKind::PermissionDenied`] if no key fits.
 pub(in crate::location) fn decrypt(
     key_file: Option<&KeyFile>,
     mut input: impl Read,
@@ -103,36 +105,48 @@ pub(in crate::location) fn decrypt(
 ) -> io::Result<()> {
     let mut head = Vec::new();
     input.by_ref().take(HEADER_BYTES_MAX).read_to_end(&mut head)?;
-    let bad_header = || damaged("the encryption header is truncated or damaged");
     if Decryptor::new_buffered(head.as_slice()).is_err() {
         return Err(bad_header());
     }
+    let needed = KeyName::in_header(&head);
     let key_file = key_file.ok_or_else(|| {
-        denied(
-            "it is encrypted, and no key is set; pass the file with its key in --backup-key-file"
-                .to_owned(),
-        )
+        let key = needed.as_ref().map_or("its key".to_owned(), |name| format!("the key {name}"));
+        denied(format!(
+            "it is encrypted, and no key is set; pass the file with {key} in --backup-key-file"
+        ))
     })?;
     let keys = key_file.keys().map_err(|it| {
         denied(format!("it is encrypted, and the keys are unusable: {}", one_line(&it)))
     })?;
     let identities = keys.iter().map(|key| &*key.identity as &dyn Identity);
     let decryptor = Decryptor::new_buffered(head.as_slice().chain(BufReader::new(input)));
-    let mut plain = decryptor.and_then(|it| it.decrypt(identities)).map_err(|error| match error {
-        DecryptError::NoMatchingKeys => denied(format!(
-            "it is encrypted to another key than those in {} ({}); append its key to that file. If that key is already \
-             there, the header is damaged; put back an intact copy",
-            key_file.path().display(),
-            keys.names()
-        )),
-        _ => bad_header(),
-    })?;
+    let mut plain =
+        decryptor.and_then(|it| it.decrypt(identities)).map_err(|error| match error {
+            DecryptError::NoMatchingKeys => no_matching_key(needed, &keys, key_file),
+            _ => bad_header(),
+        })?;
     io::copy(&mut plain, output).map(drop).map_err(|error| match error.kind() {
         ErrorKind::InvalidData | ErrorKind::UnexpectedEof => {
             damaged("the encrypted data is truncated or damaged")
         }
         _ => error,
     })
+}
+
+/// Explains why none of `keys` fits a header that names the key `needed`.
+fn no_matching_key(needed: Option<KeyName>, keys: &Keys, file: &KeyFile) -> io::Error {
+    let advice = match needed {
+        Some(name) if keys.iter().any(|key| key.name == name) => return bad_header(),
+        Some(name) => format!("append the key {name} to that file"),
+        None => "append its key to that file. If that key is already there, the header is damaged"
+            .to_owned(),
+    };
+    let (path, names) = (file.path().display(), keys.names());
+    denied(format!("it is encrypted to another key than those in {path} ({names}); {advice}"))
+}
+
+fn bad_header() -> io::Error {
+    damaged("the encryption header is truncated or damaged")
 }
 
 fn denied(problem: String) -> io::Error {

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 
+use age::secrecy::ExposeSecret;
 use kvs_frontend::message::one_line;
 use tempfile::TempDir;
 
@@ -38,7 +39,7 @@ fn decrypted(keys: Option<&KeyFile>, bytes: &[u8]) -> io::Result<Vec<u8>> {
 fn a_payload_of_any_size_is_a_standard_age_file() {
     let dir = TempDir::new().unwrap();
     let keys = generate(&dir, "key");
-    let identity: age::pq::Identity = text(&keys).lines().last().unwrap().parse().unwrap();
+    let identity: age::x25519::Identity = text(&keys).lines().last().unwrap().parse().unwrap();
     for size in [0, 1, 65_536, 65_537, 131_072] {
         let plain = Vec::from_iter((0..size).map(|n: u32| (n % 251) as u8));
         let bytes = encrypted(&keys, &plain);
@@ -85,10 +86,9 @@ fn an_unusable_key_file_is_explained_without_quoting_it() {
         ("# only a comment\n".to_owned(), "has no key"),
         (good.replace("# public key: ", ""), "a public key instead of a secret key on line 2"),
         (secret[..secret.len() - 1].to_owned(), "a truncated or mistyped key on line 1"),
-        (secret.replace("-PQ-", "-"), "an X25519 key"),
         (format!("{good}hunter2"), "other than an age secret key on line 4"),
         ("age-encryption.org/v1\n".to_owned(), "is itself encrypted"),
-        (good.repeat(200), "too large"),
+        (good.repeat(2_000), "too large"),
     ] {
         fs::write(keys.path(), content).unwrap();
         let problem = one_line(&keys.check().unwrap_err());
@@ -121,11 +121,36 @@ fn a_rotation_takes_effect_at_once() {
     install(&[&new]);
     let error = decrypted(Some(&keys), &before).unwrap_err();
     let tried = format!("{} ({})", keys.path().display(), new.check().unwrap());
-    assert!(
-        error.kind() == ErrorKind::PermissionDenied && error.to_string().contains(&tried),
-        "{error}"
-    );
-    assert_eq!(decrypted(None, &before).unwrap_err().kind(), ErrorKind::PermissionDenied);
+    assert!(error.to_string().contains(&tried), "{error}");
+    let needed = format!("the key {}", old.check().unwrap());
+    for error in [error, decrypted(None, &before).unwrap_err()] {
+        assert_eq!(error.kind(), ErrorKind::PermissionDenied);
+        assert!(error.to_string().contains(&needed), "{error}");
+    }
+}
+
+#[test]
+fn a_post_quantum_key_can_replace_an_x25519_key() {
+    let dir = TempDir::new().unwrap();
+    let (keys, identity) = (generate(&dir, "key"), age::pq::Identity::generate());
+    let before = encrypted(&keys, b"before");
+    let both = format!("{}\n{}", identity.to_string().expose_secret(), text(&keys));
+    fs::write(keys.path(), both).unwrap();
+    let after = encrypted(&keys, b"after");
+    assert_eq!(age::decrypt(&identity, &after).unwrap(), b"after");
+    assert_eq!(decrypted(Some(&keys), &after).unwrap(), b"after");
+    assert_eq!(decrypted(Some(&keys), &before).unwrap(), b"before");
+    assert!(decrypted(None, &after).unwrap_err().to_string().contains("the key age1pq1"));
+}
+
+#[test]
+fn a_file_from_another_tool_needs_no_key_name() {
+    let dir = TempDir::new().unwrap();
+    let [keys, other] = ["key", "other"].map(|name| generate(&dir, name));
+    let identity: age::x25519::Identity = text(&keys).lines().last().unwrap().parse().unwrap();
+    let bytes = age::encrypt(&identity.to_public(), b"rows").unwrap();
+    assert_eq!(decrypted(Some(&keys), &bytes).unwrap(), b"rows");
+    assert_eq!(decrypted(Some(&other), &bytes).unwrap_err().kind(), ErrorKind::PermissionDenied);
 }
 
 #[test]
@@ -142,7 +167,9 @@ fn damage_is_not_taken_for_a_wrong_key() {
     };
     let truncated = [MAGIC.len(), 100, payload - 1, payload, last_chunk, bytes.len() - 1]
         .map(|size| bytes[..size].to_vec());
-    let changed = [MAGIC.len(), payload - 30, payload - 1, payload, last_chunk].map(altered);
+    // The wrapped key and the key's name are within the first 160 bytes.
+    let offsets = (MAGIC.len()..160).chain([payload - 30, payload - 1, payload, last_chunk]);
+    let changed = Vec::from_iter(offsets.map(altered));
     let extended =
         [[&bytes[..], &b"x"[..]].concat(), [MAGIC, vec![b'x'; 100_000].as_slice()].concat()];
     for (case, damaged) in truncated.iter().chain(&changed).chain(&extended).enumerate() {
