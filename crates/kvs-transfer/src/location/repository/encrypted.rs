@@ -41,6 +41,16 @@ impl Encrypted {
     }
 }
 
+/// Says how to continue without a segment's key. A shipper never does that automatically: it would hide a wrong setting, and might
+/// store plaintext.
+fn explain_missing_key(error: io::Error) -> io::Error {
+    if error.kind() != ErrorKind::PermissionDenied {
+        return error;
+    }
+    let advice = "If the key is lost, or to stop encrypting, give the primary a new --backup-to";
+    io::Error::new(error.kind(), format!("{error}. {advice}"))
+}
+
 #[async_trait]
 impl Storage for Encrypted {
     fn describe(&self, name: &str) -> String {
@@ -66,7 +76,7 @@ impl Storage for Encrypted {
                 let mut plain = Vec::with_capacity(encrypted.len());
                 encryption::decrypt(keys.as_ref(), encrypted.as_slice(), &mut plain).map(|()| plain)
             });
-            bytes = decrypted.await?;
+            bytes = decrypted.await.map_err(explain_missing_key)?;
         }
         if bytes.len() as u64 > bytes_max {
             return Err(io::Error::other(format!("the object exceeds {bytes_max} bytes")));
@@ -142,6 +152,8 @@ mod tests {
                 assert_eq!(error, (name == "2.segment").then_some(ErrorKind::PermissionDenied));
             }
         }
+        let error = plain.read("2.segment", 4).await.unwrap_err();
+        assert!(error.to_string().ends_with("a new --backup-to"), "{error}");
     }
 
     #[tokio::test]
