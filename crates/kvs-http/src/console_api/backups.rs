@@ -11,6 +11,7 @@ use kvs::archive::RestoreOptions;
 use kvs_frontend::error::Failure;
 use kvs_frontend::message::one_line;
 use kvs_transfer::location::name::BackupName;
+use kvs_transfer::location::pins::Pin;
 use kvs_transfer::location::{Entry, KeyFile, Location, S3Options};
 use serde::Serialize;
 use tokio::time::timeout;
@@ -73,7 +74,8 @@ pub(super) async fn list(State(app): State<App>) -> ApiResult<Json<StoredBackups
         }
         Err(error) => return Err(ApiError::new(StatusCode::BAD_GATEWAY, one_line(&error))),
     };
-    files.retain(|file| path(&app.archives, &file.name).is_ok());
+    files
+        .retain(|file| path(&app.archives, &file.name).is_ok() && Pin::parse(&file.name).is_none());
     let total = files.len();
     let mut archives: Vec<_> = files.into_iter().map(describe).collect();
     archives.sort_by_key(|archive| Reverse(archive.time_ms));
