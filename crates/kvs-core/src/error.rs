@@ -352,9 +352,9 @@ pub enum DbaError {
         reason: String,
     },
 
-    /// The cluster is a standby, which only serves reads. Not applied; not retryable until it is promoted.
+    /// The cluster is a standby, or a primary that has stopped its writes for one. Not applied; not retryable on this cluster.
     #[error(
-        "this cluster is a read-only standby; write to the primary, or promote this cluster with `kvs dump promote`; nothing was changed"
+        "this cluster is a read-only standby, or has stopped its writes for one; write to the current primary, or see `kvs dump status`; nothing was changed"
     )]
     Standby,
 

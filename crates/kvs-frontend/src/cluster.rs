@@ -9,7 +9,7 @@ pub async fn may_exist(kvs: &Kvs, name: &[u8]) -> Result<bool, DbaError> {
     node.logs().is_used(name).await
 }
 
-/// Returns whether `kvs` is a node of a standby, which refuses writes.
+/// Returns whether `kvs` is a node of a standby, or of a stopped primary. Both refuse writes in the same way.
 pub fn is_standby(kvs: &Kvs) -> bool {
     kvs.node().and_then(|node| node.layout()).is_some_and(|layout| layout.is_standby())
 }

@@ -84,7 +84,8 @@ impl Member {
     /// Returns a message if the cluster is a standby that is loading a base. The load doesn't wait for readiness.
     fn loading_warning(&self) -> Option<String> {
         (self.1.standby()?.status()?.phase == StandbyPhase::Loading).then(|| {
-            "the standby is loading a base, so reads miss keys; see `kvs dump status`".to_owned()
+            "the standby is loading a base, so it can't serve reads; see `kvs dump status`"
+                .to_owned()
         })
     }
 
@@ -95,6 +96,7 @@ impl Member {
     }
 }
 
+// A standby and a stopped primary pass both checks. They serve reads, and a restart would not make them accept writes.
 impl Node for Member {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
         async {
@@ -142,8 +144,10 @@ impl Node for Member {
                 problems.iter().map(ToString::to_string).chain(self.loading_warning()).collect();
             let join_warning = node.logs().join_warning().map(str::to_owned);
             let Some(layout) = node.layout() else { return Value::Null };
+            let backups = self.1.last_seen();
             json!(RingStatus {
-                jobs: jobs::running(&layout, self.1.last_seen()),
+                writes_stopped: backups.writes_stopped.clone(),
+                jobs: jobs::running(&layout, backups),
                 databases: jobs::restricted(layout.states()),
                 entities,
                 join_warning,
@@ -201,6 +205,7 @@ fn ring(
         warning: status.warning.map(str::to_owned).or_else(|| status.zone_warning.clone()),
         join_warning: None,
         standby: false,
+        writes_stopped: None,
         jobs: Vec::new(),
         databases: Vec::new(),
         buckets: Some(status.buckets),

@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 
 use super::disk::MemberDisk;
 use super::jobs::{RestrictedDatabase, RingJob};
+use super::shipping::WritesStopped;
 
 /// One node's view of the ring.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -59,9 +60,12 @@ pub struct RingStatus {
     /// A message about the running or interrupted restore that is blocking writes, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<String>,
-    /// Whether the cluster is a standby, which refuses writes until it is promoted.
+    /// Whether the cluster refuses writes, because it is a standby or has `writes_stopped`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standby: bool,
+    /// Present if the cluster is a primary that a standby has replaced, or is about to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writes_stopped: Option<WritesStopped>,
     /// The jobs that are running or unfinished. Imports and moves are listed from feature level 5 on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<RingJob>,

@@ -130,6 +130,11 @@ const METRICS: &[(&str, Kind, &str)] = &[
         Gauge,
         "1 while a backup without snapshots or a replacing restore blocks all writes to the ring.",
     ),
+    (
+        "kvs_ring_writes_stopped",
+        Gauge,
+        "1 if the cluster is a primary that refuses writes, because a standby has replaced it or is about to.",
+    ),
     ("kvs_backup_snapshots", Gauge, "Engine snapshots that this node holds for running backups."),
     (
         "kvs_backup_interval_seconds",
@@ -168,19 +173,29 @@ const METRICS: &[(&str, Kind, &str)] = &[
     (
         "kvs_backup_restorable_until_timestamp_seconds",
         Gauge,
-        "Latest time that can be restored, in seconds since 1970; 0 without a base.",
+        "Latest time that can be restored, in seconds since 1970; 0 without a base. On an idle cluster, it can be 15 minutes old.",
     ),
     ("kvs_backup_lag_seconds", Gauge, "How far the continuous backup is behind; 0 without one."),
     (
         "kvs_backup_last_gap_timestamp_seconds",
         Gauge,
-        "When the continuous backup last had a gap, in seconds since 1970; 0 if it had none since the cluster started.",
+        "When the continuous backup last had a gap or lost an object, in seconds since 1970; 0 if it had none since the cluster started.",
     ),
-    ("kvs_standby", Gauge, "1 if the cluster is a standby."),
+    ("kvs_backup_forked", Gauge, "1 while the cluster's continuous backup has an unresolved fork."),
+    (
+        "kvs_standby",
+        Gauge,
+        "1 if the cluster is a standby; 0 on a primary, even if its writes are stopped.",
+    ),
+    (
+        "kvs_standby_forked",
+        Gauge,
+        "1 while the backup that the standby follows has an unresolved fork.",
+    ),
     (
         "kvs_standby_lag_seconds",
         Gauge,
-        "How far the standby is behind, including its delay; 0 on a primary.",
+        "How far the standby is behind, including its delay; 0 on a primary, and possibly while the primary is idle.",
     ),
     ("kvs_standby_delay_seconds", Gauge, "How far the standby stays behind on purpose."),
     ("kvs_ring_layout_version", Gauge, "This node's layout version."),

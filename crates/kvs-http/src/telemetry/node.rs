@@ -98,7 +98,10 @@ fn scheduled_backups(status: BackupStatus) {
 fn log_shipping(status: &BackupStatus) {
     let (backup, standby) = (status.continuous.as_ref(), status.standby.as_ref());
     flag("kvs_backup_continuous", backup.is_some());
+    flag("kvs_backup_forked", backup.is_some_and(|it| it.fork.is_some()));
     flag("kvs_standby", standby.is_some());
+    flag("kvs_standby_forked", standby.is_some_and(|it| it.fork.is_some()));
+    flag("kvs_ring_writes_stopped", status.writes_stopped.is_some());
     let (from_ms, until_ms) = backup.and_then(|it| it.from_ms.zip(it.until_ms)).unzip();
     let gap = backup.and_then(|it| it.gap.as_ref());
     for (name, ms) in [

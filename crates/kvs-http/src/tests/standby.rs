@@ -1,6 +1,9 @@
-//! A standby serves every read, and refuses every write.
+//! A standby serves every read, and refuses every write. So does a stopped primary.
 
+use kvs::archive::shipping::{Shipper, Standby};
 use kvs_frontend::cluster::is_standby;
+use kvs_frontend::status::Member;
+use kvs_frontend::status::backups::{Backups, RequestError};
 use kvs_testkit::eventually;
 
 use super::api::has_runnable_example;
@@ -52,4 +55,34 @@ async fn each_example_is_served_or_refused() {
     }
     let read = r#"{"steps":[{"check":{"key":"missing","exists":false}}]}"#;
     expect(&at, ("post", "/v1/transactions", "Idempotency-Key: b\r\n", read), 200, "").await;
+}
+
+#[tokio::test]
+async fn a_stopped_primary_refuses_writes_and_stays_healthy() {
+    let (_directory, kvs) = cluster().await;
+    let (shipper, standby) = (Shipper::new(&kvs, None), Standby::start(&kvs, None).await.unwrap());
+    let backups = Backups::new(kvs.clone(), None).with_shipping(shipper, standby);
+    let at = serve(app_on(Arc::new(Member(kvs.clone(), backups.clone()))), None);
+    let stop = json!({ "successor": "1a2b3c4d5e6f", "at_ms": 7, "is_promoted": true });
+    let node = kvs.node().unwrap();
+    let state = node.layout().unwrap().shipping().clone();
+    let mut next = state.clone();
+    (next.chain, next.is_on, next.standby_writer) = (1, true, Some(1));
+    next.source = json!({ "write_stop": stop }).to_string().into_bytes();
+    node.set_shipping(state, next).await.unwrap();
+    eventually(async || is_standby(&kvs)).await;
+
+    expect(&at, ("put", "/v1/records/a", "", "1"), 409, REFUSED).await;
+    for check in ["/healthz", "/readyz", "/servez"] {
+        eventually(async || ask(&at, "get", check, "", "").await.0 == 200).await;
+    }
+    let (_, ring) = ask_json(&at, "get", "/v1/ring", "").await;
+    assert_eq!((&ring["standby"], &ring["writes_stopped"]), (&json!(true), &stop));
+    assert_eq!(ring["jobs"], json!([{ "kind": "shipping" }]));
+    let (_, status) = ask_json(&at, "get", "/v1/backups", "").await;
+    assert_eq!((&status["standby"], &status["writes_stopped"]), (&Value::Null, &stop));
+    for metric in ["\nkvs_ring_writes_stopped 1", "\nkvs_standby 0"] {
+        expect(&at, ("get", "/metrics", "", ""), 200, metric).await;
+    }
+    assert!(matches!(backups.request().await, Err(RequestError::WritesStopped)));
 }

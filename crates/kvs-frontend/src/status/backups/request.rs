@@ -24,6 +24,11 @@ pub enum RequestError {
     /// A standby runs no backups. Nothing changed.
     #[error("a standby takes no scheduled backups; ask its primary")]
     Standby,
+    /// A stopped primary runs no backups. Nothing changed.
+    #[error(
+        "this cluster takes no scheduled backups while its writes are stopped; ask its successor, or use `kvs dump save`"
+    )]
+    WritesStopped,
     /// A node of an older release would drop the request. Nothing changed.
     #[error(
         "a backup on request needs feature level 5; run `kvs ring upgrade`, or use `kvs dump save`"
@@ -39,6 +44,9 @@ impl Backups {
     /// [`BackupStatus::result_of`].
     #[boxed]
     pub async fn request(&self) -> Result<u64, RequestError> {
+        if self.shipper().is_some_and(|shipper| shipper.write_stop().is_some()) {
+            return Err(RequestError::WritesStopped);
+        }
         if self.is_standby() {
             return Err(RequestError::Standby);
         }
