@@ -6,7 +6,7 @@ const [address, executablePath] = [process.env.CONSOLE, process.env.CHROMIUM];
 const quiet = ["--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
 const browser = await chromium.launch({ executablePath, args: quiet });
 
-const page = await browser.newPage({ viewport: { width: 360, height: 800 } });
+const page = await browser.newPage({ viewport: { width: 360, height: 800 }, locale: "en-US", timezoneId: "Asia/Tokyo" });
 page.setDefaultTimeout(60_000);
 page.on("pageerror", (error) => assert.fail(error));
 page.on("request", (request) => assert(request.url().startsWith(address) || request.url().startsWith("data:"), request.url()));
@@ -343,8 +343,42 @@ await page.getByRole("link", { name: "first.zip" }).waitFor();
 await fits();
 
 // The archives of the schedule are listed, and can be loaded.
+const asked = page.waitForEvent("dialog");
 await page.getByRole("button", { name: /^Load kvs-/ }).first().click();
-await page.getByRole("row", { name: /load kvs-.* done/ }).waitFor();
+assert.match((await asked).message(), /into cluster kvs \(ID [0-9a-f]{12}\)\?/);
+await page.getByRole("row", { name: /load kvs-.* done.* GMT\+9/ }).waitFor();
+
+// The header of every view shows the problems of backups and of a standby. The test adds them to the node's responses.
+const badges = page.locator("#notices a");
+assert.equal(await badges.count(), 0);
+const expectBadges = async (ring, backups, labels) => {
+  await page.unrouteAll({ behavior: "wait" });
+  for (const [name, more] of Object.entries({ ring, backups })) {
+    const json = { ...await (await fetch(`${address}v1/${name}`)).json(), ...more };
+    await page.route(`**/v1/${name}`, (route) => route.fulfill({ json }));
+  }
+  await page.reload();
+  await badges.getByText(labels.at(-1)).waitFor();
+  await badges.getByText(labels[0], { exact: true }).waitFor();
+  assert.deepEqual(await badges.allInnerTexts(), labels);
+  await fits();
+};
+const [at_ms, fork] = [Date.now(), "the history has <b>forked</b>"];
+const failing = { failures: 1, last_failure: { at_ms, node: "n0", error: "no space" } };
+const notices = Object.fromEntries(["skipped", "pinned", "evicted"].map((it) => [it, { at_ms, message: `a.zip was ${it}` }]));
+const continuous = { chain: 2, lag_ms: 61_000, fork, gap: { at_ms, reason: "a base is missing" } };
+await go("Data");
+await expectBadges({}, { ...failing, ...notices, continuous }, ["backup forked", "backup failing", "backups skipped", "backup lagging", "backup gap"]);
+await go("backup failing");
+for (const text of [fork, "no space", "a base is missing", "was skipped", "was pinned", "was evicted"]) await page.getByRole("main").getByText(text).waitFor();
+await fits();
+const standby = { phase: "following", lag_ms: 121_000, delay_ms: 0, fork, position_error: "access denied" };
+await expectBadges({ standby: true }, { ...failing, standby }, ["standby", "backup forked", "standby lagging"]);
+await page.getByText("access denied").waitFor();
+const writes_stopped = { successor: "1a2b3c4d5e6f", at_ms, is_promoted: true };
+await expectBadges({ standby: true, writes_stopped }, { ...failing, writes_stopped }, ["writes stopped"]);
+await page.getByRole("main").getByText(/GMT\+9, because cluster 1a2b3c4d5e6f has replaced it/).waitFor();
+await page.unrouteAll({ behavior: "wait" });
 
 // A fresh page shows the requests from before it was opened.
 await go("Activity");

@@ -145,7 +145,13 @@ export function duration(seconds) {
 /** Formats a number with a noun whose plural ends in “s”. */
 export const count = (number, noun) => `${number.toLocaleString()} ${noun}${number === 1 ? "" : "s"}`;
 
-export const time = (ms, timeStyle = "short") => new Date(ms).toLocaleString(undefined, { dateStyle: "short", timeStyle });
+/** Formats a date and time with the browser's time zone. The style "medium" adds the seconds. */
+export const time = (ms, style = "short") => new Date(ms).toLocaleString(undefined, {
+  year: "numeric", month: "numeric", day: "numeric", hour: "numeric", minute: "2-digit",
+  second: style === "short" ? undefined : "2-digit", timeZoneName: "short",
+});
+
+export const timeOfDay = (ms) => new Date(ms).toLocaleTimeString(undefined, { timeZoneName: "short" });
 
 /** The maximum number of characters shown for a value in a list. */
 const SHORT = 2000;

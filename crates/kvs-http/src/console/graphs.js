@@ -1,7 +1,7 @@
 // Graphs of the cluster's request rate, latency and errors in the last hour. The nodes keep the history.
 
 import { get } from "./api.js";
-import { draw, make, quiet, update } from "./dom.js";
+import { draw, make, quiet, timeOfDay, update } from "./dom.js";
 
 const HOUR_SECONDS = 3600;
 /** The minimum time between two reads, in ms. */
@@ -51,7 +51,7 @@ export function graphs() {
   const element = make("section", { class: "panel", onpointermove: point, onpointerdown: point, onpointerleave: point }, make("div"));
 
   function render() {
-    const at = new Date(read_at - selected * traffic.interval_seconds * 1000).toLocaleTimeString();
+    const at = timeOfDay(read_at - selected * traffic.interval_seconds * 1000);
     update(element.firstChild, make("div", {},
       make("div", { class: "toolbar" }, make("h2", {}, "Last hour"), quiet(traffic.points.length ? `All nodes, at ${at}` : "Waiting for the first point")),
       make("div", { class: "graphs" }, GRAPHS.map((it) => graph(it, traffic, selected))),

@@ -1,6 +1,6 @@
 // Describes the health of the node and its ring, with advice for the operator.
 
-import { count } from "./dom.js";
+import { count, time, timeOfDay } from "./dom.js";
 
 const STATES = { readonly: ["read-only", "fair"], unsatisfied: ["no quorum", "bad"] };
 const NAMED_BUCKETS_MAX = 10;
@@ -55,6 +55,10 @@ function unavailable({ unavailable_buckets: ids, buckets }) {
   return `Unavailable: ${ids.length} of ${buckets} buckets, about ${(100 * ids.length / buckets).toFixed(1)}% of the keys (${named}).`;
 }
 
+/** Says why a primary refuses writes. */
+export const writesStopped = ({ successor, at_ms, is_promoted }) => `This cluster has refused writes since ${time(at_ms, "medium")}, ` +
+  (is_promoted ? `because cluster ${successor} has replaced it.` : `for a switch to cluster ${successor}.`);
+
 /** Returns the current problems as messages. Only an admin gets advice. */
 export function problems(not_ready, ring, is_admin) {
   const down = (ring?.members ?? []).filter(({ state }) => state === "down");
@@ -63,6 +67,7 @@ export function problems(not_ready, ring, is_admin) {
     ...(ring?.unavailable_buckets ? [unavailable(ring)] : []),
     ...(ring?.voter_warning && is_admin ? [ring.voter_warning] : []),
     ...(ring?.restore ? [ring.restore] : []),
+    ...(ring?.writes_stopped ? [writesStopped(ring.writes_stopped)] : []),
     ...(ring?.warning ? [ring.warning] : []),
     ...(ring?.members ?? []).flatMap(diskProblems),
     ...down.map((member) => `${member.name} (${member.address}) is down. ${is_admin ? advice(member, ring) : ""}`),
@@ -74,7 +79,7 @@ export function unreachable({ ring, at }) {
   const others = (ring?.members ?? []).filter(({ id, state }) => id !== ring.node && state !== "down");
   const named = others.map(({ name, address }) => `${name} (${address.replace(/:\d+$/, "")})`).join(", ");
   return [
-    `This node is not responding. The page shows its state as of ${new Date(at).toLocaleTimeString()}.`,
+    `This node is not responding. The page shows its state as of ${timeOfDay(at)}.`,
     ...(named ? [`To see the ring, open the console of another node, on its HTTP port (8343 by default): ${named}.`] : []),
   ];
 }

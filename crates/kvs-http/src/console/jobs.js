@@ -10,7 +10,7 @@ const STATES = { running: "fair", done: "good", failed: "bad", stopped: "quiet" 
 /** The number of seconds without progress after which the page shows a notice. */
 const STALL_SECONDS = 10;
 
-const defaultName = () => `backup-${new Date().toISOString().slice(0, 16).replace(/[:T]/g, "-")}.zip`;
+const defaultName = () => `backup-${new Date().toISOString().slice(0, 16).replace(/[:T]/g, "-")}Z.zip`;
 
 /** The running job, its row count, and when that count last changed. */
 let running = {};
@@ -27,8 +27,14 @@ function progress({ id, state, rows, total, users }) {
   ];
 }
 
+/** Names this node's cluster. Its ID is shortened as in the names of archives. */
+async function clusterName() {
+  const { cluster_name, cluster_id } = await get("/v1/ring") ?? {};
+  return cluster_id ? `cluster ${cluster_name} (ID ${cluster_id.replaceAll("-", "").slice(0, 12)})` : "this store";
+}
+
 const loadButton = (name, start, then) => button("Load", async () => {
-  if (!confirm(`Load ${name} into the cluster? Existing data with the same names will be overwritten. A cluster that has users keeps them.`)) return;
+  if (!confirm(`Load ${name} into ${await clusterName()}? Existing data with the same names will be overwritten. A cluster that has users keeps them.`)) return;
   await start();
   await then();
 }, { "aria-label": `Load ${name}` });

@@ -2,11 +2,13 @@
 
 import * as activity from "./activity.js";
 import { get, getText } from "./api.js";
+import { lastBackupStatus, refreshBackupStatus } from "./backups.js";
 import * as cli from "./cli.js";
 import * as data from "./data.js";
-import { make } from "./dom.js";
+import { make, update } from "./dom.js";
 import * as health from "./health.js";
 import * as jobs from "./jobs.js";
+import { notices } from "./notices.js";
 import * as ring from "./ring.js";
 import * as search from "./search.js";
 import { database, databases, refreshUser, role, selectDatabase, user } from "./session.js";
@@ -25,8 +27,8 @@ const VIEWS = {
 const PERIOD = 2000;
 /** The timeout of health checks, in ms. */
 const TIMEOUT = 5000;
-const [view, state, problems, cluster, selector, account] =
-  ["view", "state", "problems", "cluster", "database", "user"].map((id) => document.getElementById(id));
+const [view, state, badges, problems, cluster, selector, account] =
+  ["view", "state", "notices", "problems", "cluster", "database", "user"].map((id) => document.getElementById(id));
 
 /** The current view: its `name`, its `refresh` function, and `open` if it can select an item. */
 let current = null;
@@ -74,6 +76,18 @@ function showUser() {
   account.hidden = !user.authenticated;
   current = null;
   open();
+  checkBackups();
+}
+
+function showNotices() {
+  const next = badges.cloneNode();
+  next.append(...notices(last.ring, lastBackupStatus));
+  update(badges, next);
+}
+
+async function checkBackups() {
+  await refreshBackupStatus();
+  showNotices();
 }
 
 /** Updates the header and the list of problems above the view. */
@@ -99,6 +113,7 @@ async function checkHealth() {
   // Screen readers announce every write to a status element.
   if (state.textContent !== label) state.textContent = label;
   state.className = `badge ${colour}`;
+  showNotices();
   document.title = [colour !== "good" && label, cluster.textContent, "kvs"].filter(Boolean).join(" · ");
   // Once the node serves requests again, clear the errors that were transient.
   if (is_serving && !was_serving) for (const problem of view.querySelectorAll(".problem.transient")) problem.remove();
@@ -126,4 +141,5 @@ selector.onchange = () => selectDatabase(selector.value);
 addEventListener("pageshow", () => { if (user.name) selector.value = database(); });
 addEventListener("hashchange", open);
 repeat(checkHealth);
+repeat(checkBackups);
 repeat(async () => { if (!view.classList.contains("stale")) await refresh(); });

@@ -20,6 +20,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/console/loader.js", SCRIPT, include_str!("loader.js")),
     ("/console/live.js", SCRIPT, include_str!("live.js")),
     ("/console/health.js", SCRIPT, include_str!("health.js")),
+    ("/console/notices.js", SCRIPT, include_str!("notices.js")),
     ("/console/changes.js", SCRIPT, include_str!("changes.js")),
     ("/console/ring.js", SCRIPT, include_str!("ring.js")),
     ("/console/data.js", SCRIPT, include_str!("data.js")),

@@ -1,7 +1,7 @@
 // The Ring view: the members, their shares of the data and their health.
 
 import { get } from "./api.js";
-import { backupAge, shippingFacts } from "./backups.js";
+import { backupAge, lastBackupStatus, shippingFacts } from "./backups.js";
 import { changes } from "./changes.js";
 import { draw, duration, facts, make, panel, update } from "./dom.js";
 import { graphs } from "./graphs.js";
@@ -49,7 +49,7 @@ function overview(ring, backups) {
   return make("div", { class: "ring" }, circle(ring), facts([
     ring.saved_by && ["Writes", make("span", { class: "bad" }, `blocked while ${ring.saved_by} takes a backup`)],
     ring.restore && ["Writes", make("span", { class: "bad" }, ring.restore)],
-    ring.standby && ["Writes", make("span", { class: "fair" }, "refused until this standby is promoted")],
+    ring.standby && ["Writes", make("span", { class: "fair" }, ring.writes_stopped ? `stopped in favour of cluster ${ring.writes_stopped.successor}` : "refused until this standby is promoted")],
     moving && ["Rebalance", progress(moving)],
     ["Cluster", ring.cluster_name],
     ["Load", `${Math.round(load).toLocaleString()} ops/s`],
@@ -66,16 +66,7 @@ export function show(view) {
   const changing = user.admin ? changes() : null;
   const traffic = graphs();
   view.replaceChildren(traffic.element, element, changing?.element ?? "");
-  /** The last backup status. Reading it needs a quorum, so the view doesn't wait for it. */
-  let backups = null;
-  let is_reading_backups = false;
-  const readBackups = async () => {
-    is_reading_backups = true;
-    backups = await get("/v1/backups").catch(() => null);
-    is_reading_backups = false;
-  };
   const refresh = async () => {
-    if (user.inspect && !is_reading_backups) readBackups();
     const ring = await get("/v1/ring");
     ring?.members.sort((a, b) => a.name.localeCompare(b.name, undefined, { numeric: true }));
     changing?.update(ring);
@@ -83,7 +74,7 @@ export function show(view) {
     const { nodes } = await get("/v1/nodes");
     for (const member of ring.members) member.stats = nodes.find(({ id }) => id === member.id)?.stats;
     await sample(ring.members);
-    update(element, make("div", {}, panel("Ring", overview(ring, backups)), panel("Nodes", resources(ring)), panel("Placement", placement(ring)), panel("Disks", disks(ring))));
+    update(element, make("div", {}, panel("Ring", overview(ring, lastBackupStatus)), panel("Nodes", resources(ring)), panel("Placement", placement(ring)), panel("Disks", disks(ring))));
     await traffic.refresh();
   };
   return { refresh };
