@@ -33,16 +33,24 @@ groups:
         annotations:
           summary: "A backup or a restore is blocking all writes; kvs ring status shows which process started it"
           manual: docs/operating/troubleshooting.md#writes-are-blocked
-      # The timestamp is 0 if there has never been a good scheduled backup, so this also fires then.
+      # A planned switch takes seconds. After it, this fires until the old primary is shut down.
+      - alert: KvsWritesStopped
+        expr: max by (job) (kvs_ring_writes_stopped) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster refuses writes in favour of a standby; `kvs dump status` names it"
+          manual: docs/operating/troubleshooting.md#writes-are-stopped
+      # A standby and a stopped primary take no backups. The timestamp is 0 if there has never been a good scheduled backup, so this also fires then.
       - alert: KvsBackupTooOld
-        expr: time() - max by (job) (kvs_backup_last_success_timestamp_seconds) > 2 * max by (job) (kvs_backup_interval_seconds) + 600 unless on (job) kvs_standby == 1
+        expr: time() - max by (job) (kvs_backup_last_success_timestamp_seconds) > 2 * max by (job) (kvs_backup_interval_seconds) + 600 unless on (job) (kvs_standby == 1 or kvs_ring_writes_stopped == 1)
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "The cluster has no recent good backup; `kvs dump status` says why"
           manual: docs/operating/troubleshooting.md#backups-fail
       - alert: KvsBackupFails
-        expr: max by (job) (kvs_backup_consecutive_failures) >= 3 unless on (job) kvs_standby == 1
+        expr: max by (job) (kvs_backup_consecutive_failures) >= 3 unless on (job) (kvs_standby == 1 or kvs_ring_writes_stopped == 1)
         labels: { severity: warning }
         annotations:
           summary: "The last {{ $value }} backups have failed; `kvs dump status` says why"
@@ -54,8 +62,9 @@ groups:
         annotations:
           summary: "Old backups can't be deleted and are piling up; `kvs dump status` says why"
           manual: docs/operating/troubleshooting.md#backups-fail
+      # The lag stays small on an idle cluster, unlike the age of the latest restorable time.
       - alert: KvsBackupLags
-        expr: min by (job) (kvs_backup_lag_seconds > 0) > 60
+        expr: min by (job) (kvs_backup_lag_seconds and kvs_backup_continuous == 1) > 60 unless on (job) kvs_ring_writes_stopped == 1
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -65,23 +74,35 @@ groups:
         expr: time() - max by (job) (kvs_backup_last_gap_timestamp_seconds) < 3600
         labels: { severity: warning }
         annotations:
-          summary: "The continuous backup has a gap that can't be restored; `kvs dump status` says why"
-          manual: docs/operating/troubleshooting.md#the-continuous-backup-lags
+          summary: "The continuous backup has a gap, or has lost an object; `kvs dump status` says why"
+          manual: docs/operating/troubleshooting.md#the-continuous-backup-has-a-gap
+      - alert: KvsBackupForked
+        expr: max by (job) (kvs_backup_forked) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The continuous backup has forked, and an operator must choose a side; `kvs dump status` describes the fork"
+          manual: docs/operating/troubleshooting.md#the-backup-has-forked
       # Raise `for` if a backup takes longer.
       - alert: KvsBackupHasNoBase
-        expr: max by (job) (kvs_backup_restorable_from_timestamp_seconds) == 0 and on (job) kvs_backup_continuous == 1
+        expr: max by (job) (kvs_backup_restorable_from_timestamp_seconds) == 0 and on (job) kvs_backup_continuous == 1 unless on (job) kvs_ring_writes_stopped == 1
         for: 30m
         labels: { severity: critical }
         annotations:
           summary: "The continuous backup has no base, so recent writes can't be restored; `kvs dump status` says why"
-          manual: docs/operating/troubleshooting.md#the-continuous-backup-lags
+          manual: docs/operating/troubleshooting.md#backups-fail
       - alert: KvsStandbyLags
-        expr: min by (job) ((kvs_standby_lag_seconds > 0) - kvs_standby_delay_seconds) > 120
+        expr: min by (job) (kvs_standby_lag_seconds - kvs_standby_delay_seconds and kvs_standby == 1) > 120
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: "The standby is {{ $value | humanizeDuration }} further behind than its delay; `kvs dump status` says why"
           manual: docs/operating/troubleshooting.md#a-standby-lags
+      - alert: KvsStandbyForked
+        expr: max by (job) (kvs_standby_forked) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The primary's backup has forked, and the standby may be on the wrong side; `kvs dump status` describes the fork"
+          manual: docs/operating/troubleshooting.md#the-backup-has-forked
       - alert: KvsOutOfReach
         expr: max by (job) (kvs_ring_buckets_out_of_reach) > 0
         for: 2m
