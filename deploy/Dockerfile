@@ -4,8 +4,8 @@
 #   docker build --file deploy/Dockerfile --build-arg KVS_BUILD_COMMIT="$(git rev-parse HEAD)" --tag kvs .
 #   mkdir -m 700 deploy/secrets
 #   head -c 32 /dev/urandom | base64 > deploy/secrets/password && chmod 644 deploy/secrets/password
-#   docker run --volume kvs:/data --volume ./deploy/secrets/password:/password:ro --publish 127.0.0.1:8343:8343 kvs \
-#     serve --http-addr 0.0.0.0:8343 --password-file /password
+#   docker run --volume kvs:/data --volume ./deploy/secrets/password:/password:ro --publish 127.0.0.1:8343:8343 \
+#     --stop-timeout 60 kvs serve --http-addr 0.0.0.0:8343 --password-file /password
 #
 # A new node uses RocksDB, and an existing volume keeps its engine. --build-arg FEATURES=fjall,search,server leaves
 # RocksDB out.

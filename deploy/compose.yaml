@@ -29,7 +29,8 @@ x-node: &node
   mem_limit: 2g
   ulimits:
     nofile: 65536
-  stop_grace_period: 30s
+  # Up to 10 s for running requests, 10 s for shipping the last writes, and the shutdown.
+  stop_grace_period: 60s
   restart: unless-stopped
 
 services:

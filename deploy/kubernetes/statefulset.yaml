@@ -31,8 +31,8 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
-      # The preStop hook's wait, and time for its last request and for the node's shutdown.
-      terminationGracePeriodSeconds: 170
+      # The preStop hook's wait, 20 s for its last steps, and 60 s for the node to drain, ship its last writes and shut down.
+      terminationGracePeriodSeconds: 200
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1

@@ -221,7 +221,7 @@ def check_rollout(last_node: "subprocess.Popen[bytes]", last_pod: Process) -> No
         objects = render(VALUES | {"safeToStop": {"upgradeSeconds": seconds, "podSeconds": seconds}})
         job, workload = objects["scores-safe-to-stop"], objects["StatefulSet"]
         assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade,pre-rollback"
-        assert workload["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] > seconds
+        assert workload["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] >= seconds + 80
         return process_of(job, 0), process_of(workload, 1, pre_stop=True), process_of(workload, 2, pre_stop=True)
 
     last_node.terminate()

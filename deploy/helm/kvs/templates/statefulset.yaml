@@ -27,8 +27,8 @@ spec:
       {{- with .Values.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}
-      # The preStop hook's wait, and time for its last request and for the node's shutdown.
-      terminationGracePeriodSeconds: {{ add $wait 50 }}
+      # The preStop hook's wait, 20 s for its last steps, and 60 s for the node to drain, ship its last writes and shut down.
+      terminationGracePeriodSeconds: {{ add $wait 80 }}
       {{- if .Values.tls.clients.secret }}
       # Lets commands in the pod reach its own node under the name in the certificate.
       hostAliases:
