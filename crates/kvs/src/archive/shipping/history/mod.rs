@@ -13,6 +13,7 @@
 mod lineage;
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use kvs_macros::boxed;
@@ -161,13 +162,17 @@ impl Repository {
     /// Stores the origin of a chain of `cluster`. Returns `false` if another copy of the ring has taken the chain's number.
     pub(super) async fn record_origin(&self, cluster: &str, origin: &Origin) -> Result<bool> {
         let name = name(cluster, origin.chain, "origin");
-        loop {
-            match intact(self.read_json::<Origin>(&name).await)? {
-                Some(Some(stored)) => return Ok(stored == *origin),
-                Some(None) if self.create(&name, json(origin)?).await? => return Ok(true),
-                Some(None) if self.exists(&name).await? => {}
-                _ => return self.replace(&name, json(origin)?).await.map(|_| true),
+        let mut stored = intact(self.read_json::<Origin>(&name).await)?;
+        if stored == Some(None) {
+            if self.create(&name, json(origin)?).await? {
+                return Ok(true);
             }
+            stored = intact(self.read_json(&name).await)?;
+        }
+        match stored {
+            Some(Some(stored)) => Ok(stored == *origin),
+            Some(None) => Err(self.failed(&name, ErrorKind::NotFound.into())),
+            None => self.replace(&name, json(origin)?).await.map(|_| true),
         }
     }
 
