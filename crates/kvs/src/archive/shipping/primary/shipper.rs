@@ -239,12 +239,10 @@ impl Shipper {
             if !is_empty {
                 (idle.since, idle.due) = (began, began);
             }
-            let checked_ms =
-                tail.records_ms.map_or(round.until_ms, |_| records_ms.min(round.until_ms));
             self.task.update(|it| {
                 (it.last, it.writer) = (tail.header.id.clone(), self.peers.writer);
                 (it.until_ms, it.checked_ms, it.error) =
-                    (Some(tail.until_ms()), Some(checked_ms), None);
+                    (Some(tail.until_ms()), Some(records_ms), None);
             });
             let _ = timeout_at(began + INTERVAL, self.peers.until_wanted(tail.segment_ms)).await;
             tokio::time::sleep_until(began + HURRIED_INTERVAL).await;
@@ -255,10 +253,12 @@ impl Shipper {
     async fn begin_round(&self, tail: &Tail) -> Result<Result<(Round, u64), RoundError>> {
         let (logs, header) = (self.task.ring()?.0.logs(), &tail.header);
         let begin = async {
-            let records_ms = logs.copy_records().await?.max(tail.records_ms).unwrap_or(0);
+            let copied_ms = logs.copy_records().await?.unwrap_or(0);
             let shipped = (header.id.number > 0).then(|| header.offsets.clone());
             let round = logs.begin_round(header.id.chain, shipped, header.complete_ms).await?;
-            let records_ms = records_ms.min(round.until_ms);
+            // The next base has the records that were written before the chain had their copies.
+            let records_ms =
+                tail.records_ms.map_or(u64::MAX, |ms| ms.max(copied_ms)).min(round.until_ms);
             Ok((round, records_ms))
         };
         Ok(begin.await)
@@ -287,7 +287,7 @@ impl Shipper {
     ) -> Result<bool> {
         let (complete_ms, records_ms) = match round.is_complete() {
             true => (round.until_ms, records_ms),
-            false => (tail.header.complete_ms, tail.records_ms.unwrap_or(0)),
+            false => (tail.header.complete_ms, tail.until_ms()),
         };
         let header = Header {
             id: tail.header.id.next(),
