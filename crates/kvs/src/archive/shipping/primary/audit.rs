@@ -84,12 +84,16 @@ impl Shipper {
         }
         let inventory = repository.inventory(bases, listed.as_deref(), last).await?;
         let holes = inventory.problems.iter().filter_map(|(object, _)| match object {
-            Object::Segment(number) => Some(*number),
+            Object::Segment(number) => Some(start.at(*number)),
             Object::Base(_) => None,
         });
-        let hole = if listed.is_some() { holes.max() } else { before.hole };
+        let hole = if listed.is_some() {
+            holes.max()
+        } else {
+            before.hole.filter(|it| it.is_in_chain_of(start))
+        };
         let usable =
-            Vec::from_iter(inventory.bases.iter().filter(|it| Some(it.after.number) >= hole));
+            Vec::from_iter(inventory.bases.iter().filter(|it| Some(&it.after) >= hole.as_ref()));
         let has_record_log = match usable.last() {
             Some(newest) => {
                 intact(repository.base(newest).await)?.is_some_and(|it| it.extension.is_some())

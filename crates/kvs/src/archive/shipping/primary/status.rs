@@ -41,7 +41,7 @@ pub struct ShippingStatus {
     /// The newest base, if another is needed.
     pub(super) outdated: Option<BaseId>,
     /// The last missing segment of the chain.
-    pub(super) hole: Option<u64>,
+    pub(super) hole: Option<SegmentId>,
     /// What the last audit has found to be lost.
     pub(super) losses: Vec<String>,
 }
