@@ -124,12 +124,16 @@ impl Repository {
                 // The first base of the current chain may be in progress.
                 None => !(segment.is_in_chain_of(&current) && ring.shipping().is_on),
             };
+        // Below feature level 5, a chain without a base is not in the history.
+        let is_own = |it: &SegmentId| {
+            claims.owns(it) || !claims.is_forked && (it.cluster != current.cluster || *it < current)
+        };
         for cluster in claims.predecessors.iter().chain([&current.cluster]) {
             let any = SegmentId { cluster: cluster.clone(), ..SegmentId::default() };
             let mut files = Vec::new();
             for chain in self.all_segments(&any).await?.chunk_by(SegmentId::is_in_chain_of) {
                 let is_deleted =
-                    |it: &&SegmentId| claims.owns(it) && is_obsolete(it) && !claims.is_needed(it);
+                    |it: &&SegmentId| is_own(it) && is_obsolete(it) && !claims.is_needed(it);
                 files.extend(chain.iter().filter(is_deleted).map(SegmentId::file));
                 files.extend(chain.last().filter(is_deleted).map(SegmentId::watermark_file));
             }
