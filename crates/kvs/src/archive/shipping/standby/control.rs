@@ -76,8 +76,10 @@ impl Standby {
             .ok()
             .and_then(Result::ok)
             .unwrap_or_default();
+        let has_followed =
+            |id: &str| source.earlier_primaries.iter().chain([old]).any(|it| it.starts_with(id));
         let is_elsewhere = !history.0.contains_key(old) && history.0.keys().any(|it| *it != own);
-        if named.map_or(is_elsewhere, |named| !old.starts_with(&named))
+        if named.map_or(is_elsewhere, |named| !has_followed(&named))
             || history.successors(&own).next().is_some()
         {
             return Err(refused(

@@ -84,6 +84,8 @@ impl Follower<'_> {
             }
         }
         let start = |source: &mut Source| {
+            let earlier = source.base.take().filter(|it| it.after.cluster != base.after.cluster);
+            source.earlier_primaries.extend(earlier.map(|it| it.after.cluster));
             (source.base, source.load) = (Some(base), source.load + 1);
             source.damaged.extend(damaged);
             source.damaged.drain(..source.damaged.len().saturating_sub(DAMAGED_MAX));

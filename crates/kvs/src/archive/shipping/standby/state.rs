@@ -126,6 +126,8 @@ pub(super) struct Source {
     /// The base that the standby has started from, and how often it has started.
     pub(super) base: Option<BaseId>,
     pub(super) load: u64,
+    /// The clusters that it has followed before their successors.
+    pub(super) earlier_primaries: Vec<String>,
     /// The last bases that turned out to be damaged.
     pub(super) damaged: Vec<BaseId>,
     /// The node that may write. Records have no position, so the writes of an earlier one must be fenced.
