@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvs::ReserveGuard;
-use kvs::archive::shipping::{RestorePoint, ShippingError, Until};
+use kvs::archive::shipping::{Replayed, Selector, ShippingError, Until};
 use kvs_core::env::{Clock, Pause};
 use kvs_rng::layout::Quorum;
 use parking_lot::Mutex;
@@ -71,7 +71,8 @@ impl Driver<'_> {
             let is_logged = |name: &str| !name.starts_with("record ");
             self.compare("the latest replay equals the ring", &expected, &found, is_logged);
         }
-        let spans = read_backup(async { Ok(backup.store.view(View::Unpruned).spans().await?) })?;
+        let repository = backup.store.view(View::Unpruned);
+        let spans = read_backup(async { Ok(repository.survey(None).await?.spans) })?;
         if spans.len() > 1 && !shipping.forces_gap {
             let what = format!("{:?} between {spans:?}", backup.progress().gaps);
             self.violations.push(Violation::new("the backup has no gap", None, what));
@@ -86,7 +87,7 @@ impl Driver<'_> {
         }
         let repository = self.world.shipping.store.view(View::Unpruned);
         let (spans, stamps) = read_backup(async {
-            Ok((repository.spans().await?, Journal::stamps(&repository).await?))
+            Ok((repository.survey(None).await?.spans, Journal::stamps(&repository).await?))
         })?;
         let is_covered = |ms: &u64| spans.iter().any(|it| (it.from_ms..=it.until_ms).contains(ms));
         let mut times = Vec::from_iter(stamps.values().copied().filter(is_covered));
@@ -96,7 +97,7 @@ impl Driver<'_> {
             self.world.shipping.journal.suspect_times(&stamps).into_iter().find(is_covered),
         );
         // At the time of a base, the archive must have nothing that is stamped later.
-        times.extend(self.world.shipping.progress().shipper.records_ms);
+        times.extend(self.world.shipping.progress().shipper.base_ms);
         for time_ms in times {
             if self.is_inside_restore(time_ms)? {
                 continue;
@@ -116,8 +117,10 @@ impl Driver<'_> {
         read_backup(async {
             let (repository, archive) =
                 (self.world.shipping.store.view(View::Unpruned), Archive::new()?);
-            let (point, path) =
-                (repository.locate(None, Until::Time(time_ms)).await?, archive.path());
+            let (point, path) = (
+                repository.locate(&Selector::default(), Until::Time(time_ms)).await?,
+                archive.path(),
+            );
             let replayed =
                 repository.replay(&point, &path, ReserveGuard::default(), &mut drop).await;
             Ok(matches!(replayed, Err(ShippingError::OutsideSpan { .. })))
@@ -140,18 +143,15 @@ impl Driver<'_> {
     }
 
     /// Loads a replay into a new ring of one node, whose clock starts at the replayed time.
-    pub(super) fn replay(
-        &self,
-        view: View,
-        until: Until,
-    ) -> Result<(Self, RestorePoint), Violation> {
+    pub(super) fn replay(&self, view: View, until: Until) -> Result<(Self, Replayed), Violation> {
         let (archive, point) = read_backup(async {
             let (repository, archive) = (self.world.shipping.store.view(view), Archive::new()?);
-            let (point, path) = (repository.locate(None, until).await?, archive.path());
+            let (point, path) =
+                (repository.locate(&Selector::default(), until).await?, archive.path());
             let report =
                 repository.replay(&point, &path, ReserveGuard::default(), &mut drop).await?;
             tracing::info!(?view, ?report, "replayed");
-            Ok((archive, point))
+            Ok((archive, report))
         })?;
         self.world.shipping.progress().replays += 1;
         let quorum = Quorum { n: 1, w: 1, r: 1 };

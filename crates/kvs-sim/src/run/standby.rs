@@ -63,7 +63,7 @@ impl Driver<'_> {
 
         let (promotion, accepted) = {
             let progress = backup.progress();
-            (progress.promotion, progress.accepted_writes)
+            (progress.promotion.clone(), progress.accepted_writes)
         };
         if accepted > 0 {
             let what = format!("it has accepted {accepted}");
@@ -79,7 +79,7 @@ impl Driver<'_> {
             return Ok(());
         }
         let Some(Promotion { time_ms, records_ms, .. }) =
-            promotion.filter(|it| it.is_consistent && Some(it.time_ms) >= shipped_ms)
+            promotion.clone().filter(|it| it.is_consistent && Some(it.time_ms) >= shipped_ms)
         else {
             return Err(Violation::new(CHECK, None, format!("{promotion:?} after {shipped_ms:?}")));
         };
@@ -87,7 +87,7 @@ impl Driver<'_> {
             standby.probe(self.point_in_time_probe(time_ms)?, CHECK)?;
         }
         let (mut replay, point) = self.replay(View::Unpruned, Until::Time(time_ms))?;
-        let has_same_base = records_ms == Some(point.records_ms());
+        let has_same_base = records_ms == Some(point.records_ms);
         let (expected, found) = (replay.contents()?, standby.contents()?);
         self.compare(CHECK, &expected, &found, |name| {
             // Each ring has closed the overdue periods, and delivered the pending closings, at its own time.

@@ -13,6 +13,8 @@ pub struct Shipping {
     pub starts_under_load: bool,
     /// The start and the end of the storage's outage, in milliseconds.
     pub outage_ms: (u64, u64),
+    /// Whether the storage keeps earlier versions, so that an idle primary and the standby write to it less often.
+    pub is_versioned: bool,
     /// Whether the nodes have no disk budget for unshipped entries during the faults.
     pub forces_gap: bool,
     /// Whether a standby follows the backup.
@@ -30,6 +32,11 @@ impl Shipping {
     pub fn is_drawn(seed: u64) -> bool {
         Draw::new(seed, "ships").chance(30)
     }
+
+    /// Returns whether the standby is promoted while the primary stays in service.
+    pub(crate) fn is_rehearsal(&self) -> bool {
+        self.promotes_at_ms.is_some()
+    }
 }
 
 impl Scenario {
@@ -44,6 +51,7 @@ impl Scenario {
             // Shipping needs the latest feature level.
             starts_under_load: draw.chance(20) || self.operations.contains(&Operation::Upgrade),
             outage_ms: (outage_ms, outage_ms + draw.below(self.lasts_ms / 2)),
+            is_versioned: Draw::new(self.seed, "versioned storage").chance(30),
             forces_gap,
             has_standby: true,
             delay: Duration::from_secs(if is_delayed { 6 } else { 0 }),

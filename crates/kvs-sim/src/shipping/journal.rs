@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use futures_util::TryStreamExt;
 use kvs::Kvs;
-use kvs::archive::shipping::{Change, ChangeFilter, Repository};
+use kvs::archive::shipping::{Change, ChangeFilter, Repository, Selector};
 use kvs_core::Outcome;
 use kvs_core::env::Clock;
 use kvs_rng::node::Node;
@@ -129,7 +129,8 @@ impl Journal {
     /// Returns the time that the backup's list of changes gives for each write.
     pub(crate) async fn stamps(repository: &Repository) -> Probed<BTreeMap<u64, u64>> {
         let (times, prefix, mut stamps) = (0..=u64::MAX, Some(PREFIX.into()), BTreeMap::new());
-        let filter = ChangeFilter { cluster: None, times, database: None, prefix, is_exact: false };
+        let selector = Selector::default();
+        let filter = ChangeFilter { selector, times, database: None, prefix, is_exact: false };
         let mut add = |change: Change| {
             // The replacing restore of a drill writes all keys again.
             if change.database.is_none() {

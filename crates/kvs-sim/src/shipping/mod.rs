@@ -72,6 +72,11 @@ impl Progress {
 }
 
 impl ContinuousBackup {
+    pub(crate) fn new(shipping: Option<Shipping>) -> Self {
+        let store = ObjectStore::new(shipping.is_some_and(|it| it.is_versioned));
+        Self { store, ..Self::default() }
+    }
+
     /// Locks and returns the progress.
     pub fn progress(&self) -> MutexGuard<'_, Progress> {
         self.progress.lock()

@@ -3,6 +3,7 @@
 use futures_util::future::join4;
 use kvs::archive::shipping::{Repository, Shipper, Storage};
 use kvs_rng::log::RETAINED_BYTES_MAX;
+use kvs_rng::node::Node;
 
 use super::ContinuousBackup;
 use crate::backup::Archive;
@@ -14,14 +15,15 @@ use crate::world::Phase;
 const POLL_MS_MAX: u64 = 500;
 /// The pause between two bases, until the ring has healed.
 const BASE_PAUSE_MS: u64 = 500;
-/// The number of archives that retention keeps.
+/// The number of bases that retention keeps.
 const KEPT: usize = 2;
 
 impl ContinuousBackup {
     pub(super) async fn ship(&self, context: &Context, forces_gap: bool) {
         let (Some(node), time) = (context.kvs.node(), &context.world.time) else { return };
         let storage = self.store.connect(context);
-        let shipper = Shipper::new(&context.kvs, Some(Repository::new(storage.clone())));
+        let repository = Repository::new(storage.clone());
+        let shipper = Shipper::new(&context.kvs, Some(repository.clone()));
         let report = async {
             loop {
                 let is_tiny = forces_gap && context.is_working();
@@ -38,7 +40,8 @@ impl ContinuousBackup {
             loop {
                 context.pause(POLL_MS_MAX).await;
                 let Ok(mut last_ms) = self.last_base_ms.try_lock() else { continue };
-                if self.progress().may_prune() && prune(&shipper, &*storage).await.is_ok() {
+                if self.progress().may_prune() && prune(node, &repository, &*storage).await.is_ok()
+                {
                     self.progress().needs_pruning = false;
                 }
                 let is_due = matches!(
@@ -67,10 +70,15 @@ impl ContinuousBackup {
     }
 }
 
-async fn prune(shipper: &Shipper, storage: &dyn Storage) -> Probed {
-    let mut obsolete = storage.list("", "").await?;
-    obsolete.sort();
-    obsolete.truncate(obsolete.len().saturating_sub(KEPT));
-    storage.delete("", obsolete).await?;
-    Ok(shipper.prune().await?)
+/// Deletes the ring's bases before the newest ones that have their archives, unless they are protected.
+async fn prune(node: &Node, repository: &Repository, storage: &dyn Storage) -> Probed {
+    let (ring, now_ms) = (node.layout().ok_or("the node has no ring")?, node.env().clock.now_ms());
+    let retention = repository.retention(&ring, now_ms).await?;
+    let files = storage.list("", "").await?;
+    let mut obsolete = Vec::from_iter(retention.bases.into_iter().map(|base| base.archive));
+    let existing = obsolete.iter().enumerate().filter(|(_, archive)| files.contains(archive));
+    let oldest_kept = existing.rev().nth(KEPT - 1).map_or(0, |(index, _)| index);
+    obsolete.truncate(oldest_kept);
+    obsolete.retain(|archive| !retention.protected.contains(archive));
+    Ok(repository.prune(&ring, now_ms, obsolete, &[]).await?)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join3;
-use kvs::archive::shipping::{Repository, Standby, StandbyConfig, Until};
+use kvs::archive::shipping::{PromoteOptions, Repository, Standby, StandbyConfig, Until};
 use kvs_core::{DbaError, Key};
 
 use super::ContinuousBackup;
@@ -42,6 +42,7 @@ impl ContinuousBackup {
 
     /// Reports the status until the standby is promoted. All nodes request the promotion, so their requests compete.
     async fn promote(&self, context: &Context, standby: &Standby) {
+        let is_rehearsal = context.world.scenario.shipping.is_some_and(|it| it.is_rehearsal());
         while self.progress().promotion.is_none() {
             context.pause(PAUSE_MS_MAX).await;
             let status = standby.status().unwrap_or_default();
@@ -51,7 +52,8 @@ impl ContinuousBackup {
                 .map_or(Until::Latest, |ms| Until::Time(ms + context.draw.below(status.delay_ms)));
             self.progress().standby = status;
             if self.progress().wants_promotion {
-                match standby.promote(Some(until)).await {
+                let options = PromoteOptions { until: Some(until), is_forced: false, is_rehearsal };
+                match standby.promote(options).await {
                     Ok(None) => {}
                     Ok(promotion) => self.progress().promotion = promotion,
                     Err(error) => self.note_failure(context, error),

@@ -22,7 +22,7 @@ const SLOW_MS: u64 = 3_000;
 /// The share of the requests that are slow during the faults, and of those that fail.
 const SLOW_PERCENT: u64 = 2;
 const FAILED_PERCENT: u64 = 2;
-/// The share of the creates that then fail, but still arrive.
+/// The share of the uploads that then fail, but still arrive.
 const UNKNOWN_PERCENT: u64 = 10;
 
 type Objects = BTreeMap<String, Arc<[u8]>>;
@@ -35,11 +35,21 @@ pub(crate) struct ObjectStore(Arc<Mutex<State>>);
 struct State {
     objects: Objects,
     deleted: Objects,
-    /// The creates in flight, by their time of arrival. They arrive even if their sender has crashed.
-    in_flight: Vec<(u64, String, Arc<[u8]>)>,
+    /// They arrive even if their sender has crashed.
+    in_flight: Vec<Upload>,
+    /// Whether the store claims to keep the earlier versions of an object.
+    is_versioned: bool,
     /// The times in which some requests fail, and in which all do.
     faults_ms: Range<u64>,
     outage_ms: Range<u64>,
+}
+
+#[derive(Debug)]
+struct Upload {
+    arrives_ms: u64,
+    name: String,
+    bytes: Arc<[u8]>,
+    overwrites: bool,
 }
 
 /// The objects that a check reads.
@@ -54,6 +64,10 @@ pub(crate) enum View {
 }
 
 impl ObjectStore {
+    pub(crate) fn new(is_versioned: bool) -> Self {
+        Self(Arc::new(Mutex::new(State { is_versioned, ..State::default() })))
+    }
+
     pub(crate) fn schedule_faults(&self, faults_ms: Range<u64>, outage_ms: Range<u64>) {
         let mut state = self.0.lock();
         (state.faults_ms, state.outage_ms) = (faults_ms, outage_ms);
@@ -103,18 +117,36 @@ impl Connection {
         Ok(time.ms() + draw.between(1, if is_slow { SLOW_MS } else { LATENCY_MS }))
     }
 
-    /// Runs a request at the time `at_ms`, after the creates that have arrived by then.
+    /// Runs a request at the time `at_ms`, after the uploads that have arrived by then.
     async fn serve<T>(&self, at_ms: u64, request: impl FnOnce(&mut State) -> T) -> T {
         if let Some((time, _)) = &self.link {
             sleep(Duration::from_millis(at_ms.saturating_sub(time.ms()))).await;
         }
         let state = &mut *self.store.0.lock();
-        state.in_flight.sort_by_key(|(ms, ..)| *ms);
-        for (_, name, bytes) in state.in_flight.extract_if(.., |(ms, ..)| *ms <= at_ms) {
-            tracing::debug!(at_ms, name, "a create arrives");
+        state.in_flight.sort_by_key(|it| it.arrives_ms);
+        for upload in state.in_flight.extract_if(.., |it| it.arrives_ms <= at_ms) {
+            let Upload { name, bytes, overwrites, .. } = upload;
+            tracing::debug!(at_ms, name, "an upload arrives");
+            if overwrites {
+                state.deleted.remove(&name);
+                state.objects.remove(&name);
+            }
             state.objects.entry(name).or_insert(bytes);
         }
         request(state)
+    }
+
+    /// Returns whether the store has these `bytes` afterwards.
+    async fn upload(&self, name: &str, bytes: Vec<u8>, overwrites: bool) -> io::Result<bool> {
+        let (is_unknown, bytes) = (self.has_fault(UNKNOWN_PERCENT), Arc::<[u8]>::from(bytes));
+        let arrives_ms = self.send(is_unknown)?;
+        let upload = Upload { arrives_ms, name: name.to_owned(), bytes: bytes.clone(), overwrites };
+        self.store.0.lock().in_flight.push(upload);
+        if is_unknown {
+            return Err(ErrorKind::ConnectionReset.into());
+        }
+        let stored = self.serve(arrives_ms, |state| state.objects.get(name).cloned()).await;
+        Ok(stored.is_some_and(|stored| Arc::ptr_eq(&stored, &bytes)))
     }
 }
 
@@ -129,14 +161,12 @@ impl Storage for Connection {
     }
 
     async fn create(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
-        let (is_unknown, bytes) = (self.has_fault(UNKNOWN_PERCENT), Arc::<[u8]>::from(bytes));
-        let at_ms = self.send(is_unknown)?;
-        self.store.0.lock().in_flight.push((at_ms, name.to_owned(), bytes.clone()));
-        if is_unknown {
-            return Err(ErrorKind::ConnectionReset.into());
-        }
-        let stored = self.serve(at_ms, |state| state.objects.get(name).cloned()).await;
-        Ok(stored.is_some_and(|stored| Arc::ptr_eq(&stored, &bytes)))
+        self.upload(name, bytes, false).await
+    }
+
+    async fn replace(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
+        self.upload(name, bytes, true).await?;
+        Ok(self.store.0.lock().is_versioned)
     }
 
     async fn read(&self, name: &str, _bytes_max: u64) -> io::Result<Option<Vec<u8>>> {
