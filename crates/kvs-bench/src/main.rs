@@ -14,7 +14,7 @@
 //! | `live` | server-sent events, timelines and retention | Redis `PUBLISH`, and other commands |
 //! | `match-day` | a hot key, large rankings and closings, on three nodes | Valkey, and the same ring without the load |
 //! | `move` | rebalancing to a third node | a raw copy of the same rows |
-//! | `shipping` | a continuous backup, its replay, and a standby | the same ring without it |
+//! | `shipping` | a continuous backup, its replay, a standby, and encryption | the same ring without them, and an earlier release |
 //! | `search` | full-text indexes | plain tantivy |
 //! | `ring-placement` | the balance of a ring, and the data moved by a change | none: the results are computed |
 
@@ -63,7 +63,7 @@ enum Command {
     MatchDay(cluster::match_day::Settings),
     /// Rebalancing to a third node, compared with a copy into raw RocksDB.
     Move(cluster::rebalance::Settings),
-    /// The cost of a continuous backup, the speed of its replay, and a failover to a standby.
+    /// The cost of a continuous backup and of encryption, the speed of a replay, and moving to a standby.
     Shipping(cluster::shipping::Settings),
     /// Full-text indexes, compared with plain tantivy.
     Search(search::Settings),
@@ -121,9 +121,16 @@ mod tests {
             "boards --members 2000,3000 --cluster-members 2000 --commands 1000 --ties --quick",
             "boards --json --baseline kvs",
             "boards --parts league,readers --league-members 2000 --submits 1000 --readers 10",
+            "shipping --parts cpu,cpu-one,failover,replay,growth --seconds 6 --runs 1",
         ] {
             let parsed = Cli::try_parse_from(["kvs-bench"].into_iter().chain(line.split(' ')));
             assert_eq!(parsed.err().map(|error| error.to_string()), None, "{line}");
         }
+    }
+
+    #[test]
+    fn xtask_can_replace_the_baseline_of_shipping() {
+        let line = "kvs-bench shipping --only put --baseline 7b23f22 --baseline kvs";
+        assert_eq!(Cli::try_parse_from(line.split(' ')).err().map(|it| it.to_string()), None);
     }
 }

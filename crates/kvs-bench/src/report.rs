@@ -68,6 +68,11 @@ impl Report {
         self.add(what, unit, Some(("at most".to_owned(), limit)), ours, None);
     }
 
+    /// Records a value that has no baseline.
+    pub(crate) fn value(&mut self, what: &str, unit: &'static str, ours: f64) {
+        self.add(what, unit, None, ours, None);
+    }
+
     /// Records a value in any unit.
     pub(crate) fn add(
         &mut self,
@@ -138,6 +143,9 @@ impl Report {
                 number(line.ratio, 2),
                 number(line.target, 2),
             ]);
+        }
+        if self.lines.iter().all(|line| line.target.is_none()) {
+            rows.iter_mut().for_each(|row| row.truncate(header.len() - 1));
         }
         print_table(rows, 3);
     }

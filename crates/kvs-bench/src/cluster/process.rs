@@ -18,6 +18,9 @@ pub(super) struct Server(Child);
 const START_MAX: Duration = Duration::from_secs(60);
 /// Linux reports CPU time in hundredths of a second, regardless of the kernel's tick rate.
 const TICKS_PER_SECOND: f64 = 100.0;
+/// The fields of a `stat` file in `/proc` with the user time of a process, and of its children. The system time follows each.
+const OWN_TIME_FIELD: usize = 14;
+const CHILDREN_TIME_FIELD: usize = 16;
 
 impl Server {
     /// Starts `command` and waits until `address` accepts connections.
@@ -64,11 +67,7 @@ impl Server {
 
     /// Returns the CPU time that the process has used.
     pub(super) fn cpu_seconds(&self) -> Result<f64> {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.id()))?;
-        let (_, fields) = stat.rsplit_once(") ").ok_or("no fields in stat")?;
-        // `fields` starts at field 3; user and system time are fields 14 and 15.
-        let times = fields.split(' ').skip(11).take(2).map(str::parse::<u64>);
-        Ok(times.sum::<std::result::Result<u64, _>>()? as f64 / TICKS_PER_SECOND)
+        cpu_seconds_in(self.id(), OWN_TIME_FIELD)
     }
 }
 
@@ -77,6 +76,19 @@ impl Drop for Server {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
+}
+
+/// Returns the CPU time of all child processes that have exited and been waited for.
+pub(super) fn children_cpu_seconds() -> Result<f64> {
+    cpu_seconds_in(std::process::id(), CHILDREN_TIME_FIELD)
+}
+
+fn cpu_seconds_in(process: u32, field: usize) -> Result<f64> {
+    let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
+    let (_, fields) = stat.rsplit_once(") ").ok_or("no fields in stat")?;
+    // `fields` starts at field 3.
+    let times = fields.split(' ').skip(field - 3).take(2).map(str::parse::<u64>);
+    Ok(times.sum::<std::result::Result<u64, _>>()? as f64 / TICKS_PER_SECOND)
 }
 
 /// Returns the number in a field of a `status` file in `/proc`.

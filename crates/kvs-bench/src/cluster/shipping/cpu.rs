@@ -7,42 +7,92 @@ use tokio::time::sleep;
 
 use super::{SET, Settings, rings, send_for};
 use crate::Result;
-use crate::cluster::pipeline::{Load, mix};
+use crate::cluster::pipeline::{Load, mix, scattered};
 use crate::cluster::resp::connect_to;
 use crate::measure::{median, now};
 use crate::report::Report;
 
-/// The name, the request and the pipeline depth of each load, as in the suite `peers`.
-const LOADS: [(&str, &str, usize); 2] =
-    [("SET", SET, 16), ("BOARD.SUBMIT", "BOARD.SUBMIT b ADD {key} {number}", 4)];
-/// The number of keys, and of members.
+/// A request, with its pipeline depth as in the suite `peers`.
+struct Workload {
+    name: &'static str,
+    request: &'static str,
+    depth: usize,
+    key: fn(u64) -> u64,
+}
+
+const ENTITIES: [Workload; 2] = [
+    Workload { name: "SET", request: SET, depth: 16, key: existing },
+    Workload {
+        name: "BOARD.SUBMIT",
+        request: "BOARD.SUBMIT b ADD {key} {number}",
+        depth: 4,
+        key: existing,
+    },
+];
+/// No key repeats, because one copy would serve several writes of the same record.
+const RECORDS: [Workload; 1] =
+    [Workload { name: "RING.PUT", request: "RING.PUT {key} {random}", depth: 16, key: scattered }];
+/// The number of keys, and of members, that are written before the measurement.
 const KEYS: u64 = 50_000;
 /// The pause after a load. The last entries are shipped in one round, and deleted by the end of the next.
 const PAUSE: Duration = Duration::from_secs(6);
-/// The highest ratio on three nodes.
-const GOAL: f64 = 1.2;
 
-pub(super) async fn measure(
+/// Returns each of the first [`KEYS`] keys once, and then random ones of those.
+fn existing(n: u64) -> u64 {
+    if n < KEYS { n } else { mix(n) % KEYS }
+}
+
+pub(super) async fn measure_entities(
     settings: &Settings,
     (setup, nodes): (&str, usize),
     report: &mut Report,
 ) -> Result {
-    let (mut off, mut on) = ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()]);
+    let (mut off, mut on) = (Vec::new(), Vec::new());
     for _ in 0..settings.runs {
-        run(settings, nodes, false, &mut off).await?;
-        run(settings, nodes, true, &mut on).await?;
+        off.push(run(settings, nodes, false, &ENTITIES).await?);
+        on.push(run(settings, nodes, true, &ENTITIES).await?);
     }
-    for (((name, ..), off), on) in LOADS.into_iter().zip(off).zip(on) {
-        let (off, on) = median(&off).zip(median(&on)).ok_or("no runs")?;
-        let (what, off) =
-            (format!("CPU per {name}, {setup}"), Some(("shipping off".to_owned(), off)));
-        report.add(&what, "ns", off, on, (nodes > 1).then_some(GOAL));
+    for (index, workload) in ENTITIES.iter().enumerate() {
+        let what = format!("CPU per {}, {setup}", workload.name);
+        let off = Some(("shipping off".to_owned(), cost(&off, index)?));
+        report.add(&what, "ns", off, cost(&on, index)?, None);
     }
     Ok(())
 }
 
-/// Runs the loads on a fresh ring, and appends the nanoseconds per request of each to its `costs`.
-async fn run(settings: &Settings, nodes: usize, is_on: bool, costs: &mut [Vec<f64>; 2]) -> Result {
+pub(super) async fn measure_records(settings: &Settings, report: &mut Report) -> Result {
+    let baseline =
+        settings.baseline.clone().map(|path| Settings { kvs: Some(path), ..settings.clone() });
+    let (mut earlier, mut off, mut on) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..settings.runs {
+        if let Some(baseline) = &baseline {
+            earlier.push(run(baseline, 3, false, &RECORDS).await?);
+        }
+        off.push(run(settings, 3, false, &RECORDS).await?);
+        on.push(run(settings, 3, true, &RECORDS).await?);
+    }
+    let (what, off) = ("CPU per RING.PUT, three nodes", cost(&off, 0)?);
+    report.add(what, "ns", Some(("shipping off".to_owned(), off)), cost(&on, 0)?, None);
+    if baseline.is_some() {
+        let earlier = Some(("the earlier release".to_owned(), cost(&earlier, 0)?));
+        report.add(&format!("{what}, shipping off"), "ns", earlier, off, None);
+    }
+    Ok(())
+}
+
+/// Returns the median cost of one workload.
+fn cost(runs: &[Vec<f64>], index: usize) -> Result<f64> {
+    let costs = Vec::from_iter(runs.iter().filter_map(|run| run.get(index).copied()));
+    Ok(median(&costs).ok_or("no runs")?)
+}
+
+/// Runs the workloads on a fresh ring, and returns the nanoseconds per request of each.
+async fn run(
+    settings: &Settings,
+    nodes: usize,
+    is_on: bool,
+    workloads: &[Workload],
+) -> Result<Vec<f64>> {
     let backup = tempfile::tempdir()?;
     let ring = match is_on {
         true => rings::primary(settings, nodes, backup.path()).await?,
@@ -51,10 +101,11 @@ async fn run(settings: &Settings, nodes: usize, is_on: bool, costs: &mut [Vec<f6
     rings::write(&ring, "ready").await?;
     let rules = ["b", "COLUMNS", "points:i64:high", "PERIODS", "day,week,all"];
     cmd("BOARD.DECLARE").arg(&rules).exec_async(&mut connect_to(ring.address()?, 0).await?).await?;
-    let loads =
-        LOADS.map(|(_, request, depth)| Load { depth, ..Load::new(ring.addresses(), request) });
-    for load in loads {
-        load.send(0..KEYS, |n| n % KEYS).await?;
+    let mut loads = Vec::new();
+    for &Workload { request, depth, key, .. } in workloads {
+        let load = Load { depth, ..Load::new(ring.addresses(), request) };
+        load.send(0..KEYS, key).await?;
+        loads.push((load, key));
     }
     let drain = async || -> Result {
         let start = now();
@@ -65,11 +116,12 @@ async fn run(settings: &Settings, nodes: usize, is_on: bool, costs: &mut [Vec<f6
         Ok(())
     };
     drain().await?;
-    for (load, costs) in loads.into_iter().zip(costs) {
+    let mut costs = Vec::new();
+    for (load, key) in loads {
         let before = ring.cpu_seconds()?;
-        let sent = send_for(load, KEYS, settings.time(), |n| mix(n) % KEYS).await?;
+        let sent = send_for(load, KEYS, settings.time(), key).await?;
         drain().await?;
         costs.push((ring.cpu_seconds()? - before) * 1e9 / sent as f64);
     }
-    Ok(())
+    Ok(costs)
 }

@@ -1,69 +1,112 @@
-//! Kills all nodes of a primary under a steady load, and promotes its standby.
+//! Moves a steady load to a standby: after all nodes of its primary are killed, and by a planned switch.
 
-use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::try_join;
+use tokio::time::sleep;
 
-use super::{LOSS_GOAL_MS, Settings, rings};
+use super::writer::{self, Kind};
+use super::{Settings, millis, rings};
 use crate::Result;
-use crate::cluster::kvs::Processes;
-use crate::cluster::pipeline::{VALUE_BYTES, scattered};
 use crate::cluster::process::output_and_peak;
-use crate::cluster::resp::connect_to;
 use crate::measure::now;
 use crate::report::Report;
 
-/// Up to 5,000 writes a second, because six nodes share the cores.
-const TICK: Duration = Duration::from_millis(20);
-const WRITES_PER_TICK: usize = 100;
-/// The key with the time of the last tick, in milliseconds since the first.
-const CLOCK: &str = "clock";
-const PROMOTION_GOAL_MS: f64 = 10_000.0;
+/// How long the load continues after a switch.
+const AFTER_SWITCH: Duration = Duration::from_secs(3);
 
-pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result {
+pub(super) async fn measure_loss(settings: &Settings, report: &mut Report) -> Result {
     let backup = tempfile::tempdir()?;
-    // The standby's nodes join while it is empty, so it needs no rebalance.
-    let standby = rings::standby(settings, backup.path()).await?;
-    let primary = rings::primary(settings, 3, backup.path()).await?;
-    rings::write(&primary, CLOCK).await?;
-    rings::read(&standby, CLOCK).await?;
+    let (primary, standby) = rings::pair(settings, backup.path()).await?;
+    let (from, to) = (primary.address()?, standby.address()?);
 
     // A round has just arrived. With a multiple of 3 seconds, the kill would follow another one and lose little.
-    let time = settings.time() + Duration::from_secs(2);
-    let (acknowledged_ms, lag_ms) = rings::with_lag(&primary, write(&primary, time)).await?;
-    primary.kill_all()?;
+    let wait = async {
+        sleep(settings.time() + Duration::from_secs(2)).await;
+        Result::Ok(())
+    };
+    let kill = async move {
+        let ((), lag_ms) = rings::with_lag(&primary, wait).await?;
+        let killed = now();
+        primary.kill_all().map(|()| (killed, lag_ms))
+    };
+    let (writes, (killed, lag_ms)) = writer::during(&[from], kill).await?;
 
-    let (mut promote, start) = (Command::new(settings.program()?.path), now());
-    promote.args(["dump", "promote", "--json", "--connect", &standby.address()?.to_string()]);
+    let (mut promote, start) = (settings.dump("promote")?, now());
+    promote.args(["--connect", &to.to_string()]);
     let first_write = async { rings::write(&standby, "promoted").await.map(|()| start.elapsed()) };
     let (_, took) = try_join(output_and_peak(&mut promote), first_write).await?;
-    let lost_ms = acknowledged_ms.saturating_sub(rings::read(&standby, CLOCK).await?);
-    report.bounded("writes lost with the primary", "ms", LOSS_GOAL_MS, lost_ms as f64);
-    report.bounded("longest lag of the backup before that", "ms", LOSS_GOAL_MS, lag_ms);
-    report.bounded(
-        "promotion, until the first write",
-        "ms",
-        PROMOTION_GOAL_MS,
-        1e3 * took.as_secs_f64(),
-    );
+    for kind in Kind::ALL {
+        let oldest = writes.missing(kind, to).await?.into_iter().min().unwrap_or(killed);
+        let what = format!("{} lost with the primary, age of the oldest", kind.plural());
+        report.value(&what, "ms", millis(killed.saturating_duration_since(oldest)));
+    }
+    report.value("longest lag of the backup before that", "ms", lag_ms);
+    report.value("promotion, until the first write", "ms", millis(took));
     Ok(())
 }
 
-/// Writes for `time`, and returns the last acknowledged value of [`CLOCK`].
-async fn write(primary: &Processes, time: Duration) -> Result<u64> {
-    let (mut connection, value) =
-        (connect_to(primary.address()?, 0).await?, "x".repeat(VALUE_BYTES));
-    let (start, mut ticks, mut keys) = (now(), tokio::time::interval(TICK), (0..).map(scattered));
-    loop {
-        ticks.tick().await;
-        let (mut pipeline, now_ms) = (redis::pipe(), u64::try_from(start.elapsed().as_millis())?);
-        for key in keys.by_ref().take(WRITES_PER_TICK) {
-            pipeline.cmd("SET").arg(key).arg(&value);
-        }
-        pipeline.cmd("SET").arg(CLOCK).arg(now_ms).exec_async(&mut connection).await?;
-        if start.elapsed() >= time {
-            return Ok(now_ms);
+pub(super) async fn measure_switch(settings: &Settings, report: &mut Report) -> Result {
+    let backup = tempfile::tempdir()?;
+    let (primary, standby) = rings::pair(settings, backup.path()).await?;
+    let (from, to) = (primary.address()?, standby.address()?);
+    let mut command = settings.dump("switch")?;
+    command.args(["--connect", &from.to_string(), "--to", &to.to_string()]);
+
+    let switch = async {
+        sleep(settings.time()).await;
+        let start = now();
+        output_and_peak(&mut command).await?;
+        let took = start.elapsed();
+        rings::write(&standby, "promoted").await?;
+        sleep(AFTER_SWITCH).await;
+        Result::Ok((start, took))
+    };
+    let (writes, (start, took)) = writer::during(&[from, to], switch).await?;
+
+    let (mut lost, mut pause) = (0, Duration::ZERO);
+    for kind in Kind::ALL {
+        lost += writes.missing(kind, to).await?.len();
+        let longest = longest_pause(&writes.times(kind)?, start, start + took);
+        let longest = longest.ok_or_else(|| {
+            format!("{} were not written on both sides of the switch", kind.plural())
+        });
+        pause = pause.max(longest?);
+    }
+    report.value("planned switch, acknowledged writes lost", "writes", lost as f64);
+    report.value("planned switch, longest pause of the writes", "ms", millis(pause));
+    report.value("planned switch, time of the command", "ms", millis(took));
+    if lost > 0 {
+        return Err(format!("the planned switch has lost {lost} acknowledged writes").into());
+    }
+    Ok(())
+}
+
+/// Returns the longest interval in the sorted `times`, from the last one before `start` on. Returns `None` unless they begin before
+/// `start` and continue after `end`.
+fn longest_pause(times: &[Instant], start: Instant, end: Instant) -> Option<Duration> {
+    let times = times.get(times.iter().rposition(|time| *time < start)?..)?;
+    let pauses = times.iter().zip(times.iter().skip(1)).map(|(one, next)| *next - *one);
+    pauses.max().filter(|_| times.last().is_some_and(|last| *last > end))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pause_counts_only_if_the_writes_resume() {
+        let zero = now();
+        let at = |seconds: u64| zero + Duration::from_secs(seconds);
+        for (times, expected) in [
+            (&[0_u64, 8, 9, 11, 15, 21][..], Some(6_u64)),
+            (&[9, 22], Some(13)),
+            (&[8, 9, 11], None),
+            (&[11, 21], None),
+        ] {
+            let instants = Vec::from_iter(times.iter().copied().map(at));
+            let found = longest_pause(&instants, at(10), at(20));
+            assert_eq!(found, expected.map(Duration::from_secs), "{times:?}");
         }
     }
 }

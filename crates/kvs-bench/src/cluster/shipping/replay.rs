@@ -3,13 +3,12 @@
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use redis::cmd;
 use serde::Deserialize;
 
-use super::{LOSS_GOAL_MS, SET, Settings, rings, send_for};
+use super::{SET, Settings, millis, rings, send_for};
 use crate::Result;
 use crate::cluster::pipeline::{Load, scattered};
 use crate::cluster::process::output_and_peak;
@@ -19,8 +18,6 @@ use crate::report::Report;
 
 /// Deep pipelines give the highest rate.
 const DEPTH: usize = 64;
-/// The lowest ratio of a replay's rate to the primary's.
-const RATE_GOAL: f64 = 3.0;
 /// The keys that are written before and after the load, each in a round of its own.
 const FIRST: &str = "first";
 const LAST: &str = "last";
@@ -51,7 +48,7 @@ pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result 
     let warm_up = send_for(load, 0, settings.time() / 5, scattered).await?;
     let writes = 10 * warm_up;
     let (sent, lag_ms) = rings::with_lag(&primary, load.send(warm_up..writes, scattered)).await?;
-    report.bounded("longest lag of the backup at the highest rate", "ms", LOSS_GOAL_MS, lag_ms);
+    report.value("longest lag of the backup at the highest rate", "ms", lag_ms);
     rings::until_shipped(&primary).await?;
     rings::write(&primary, LAST).await?;
     rings::until_shipped(&primary).await?;
@@ -59,17 +56,13 @@ pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result 
 
     let long = replay(settings, backup.path(), writes).await?;
     let mut record = |what: &str, (took, peak_kib): (Duration, u64)| {
-        report.compare(
-            what,
-            ("the primary", sent.speed),
-            Speed::new(writes, took),
-            Some(RATE_GOAL),
-        );
-        report.bounded(
+        report.compare(what, ("the primary", sent.speed), Speed::new(writes, took), None);
+        report.add(
             &format!("{what}, peak memory"),
             "MiB",
-            settings.memory_mib.into(),
+            Some(("a node's budget".to_owned(), f64::from(settings.memory_mib))),
             peak_kib as f64 / 1024.0,
+            None,
         );
     };
     record("dump replay", (long.took, long.peak_kib));
@@ -92,7 +85,7 @@ pub(super) async fn measure_growth(settings: &Settings, report: &mut Report) -> 
     let (short, long) =
         (extend(0..LARGE_KEYS / 10).await?, extend(LARGE_KEYS / 10..LARGE_KEYS).await?);
     let of_short = |value| Some(("the short replay".to_owned(), value));
-    let [short_ms, long_ms] = [&short, &long].map(|it| 1e3 * it.took.as_secs_f64());
+    let [short_ms, long_ms] = [&short, &long].map(|it| millis(it.took));
 
     report.add(
         "a long replay",
@@ -101,17 +94,14 @@ pub(super) async fn measure_growth(settings: &Settings, report: &mut Report) -> 
         long.segments as f64,
         None,
     );
-    report.add("a long replay, time", "ms", of_short(short_ms), long_ms, Some(10.0));
+    report.add("a long replay, time", "ms", of_short(short_ms), long_ms, None);
     Ok(())
 }
 
 /// Replays the whole backup, which must have at least `keys` keys.
 async fn replay(settings: &Settings, backup: &Path, keys: u64) -> Result<Replayed> {
-    let (directory, mut command) = (tempfile::tempdir()?, Command::new(settings.program()?.path));
-    command
-        .args(["dump", "replay", "--json"])
-        .arg(backup)
-        .arg(directory.path().join("replayed.zip"));
+    let (directory, mut command) = (tempfile::tempdir()?, settings.dump("replay")?);
+    command.arg(backup).arg(directory.path().join("replayed.zip"));
     let start = now();
     let (json, peak_kib) = output_and_peak(&mut command).await?;
     let replayed = Replayed { took: start.elapsed(), peak_kib, ..serde_json::from_str(&json)? };

@@ -56,6 +56,16 @@ pub(super) async fn standby(settings: &Settings, backup: &Path) -> Result<Proces
     start(settings, 3, &[&format!("--standby-of={}", backup.display())]).await
 }
 
+/// Starts a primary and its standby with three nodes each, and waits until a round has arrived.
+pub(super) async fn pair(settings: &Settings, backup: &Path) -> Result<(Processes, Processes)> {
+    // The standby's nodes join while it is empty, so it needs no rebalance.
+    let standby = standby(settings, backup).await?;
+    let primary = primary(settings, 3, backup).await?;
+    write(&primary, "ready").await?;
+    read(&standby, "ready").await?;
+    Ok((primary, standby))
+}
+
 /// Waits until the current time can be restored. Fails after a gap, because a new base would stand in for the segments.
 pub(super) async fn until_shipped(primary: &Processes) -> Result {
     let (http, now_s) =
