@@ -41,7 +41,7 @@ pub(crate) enum Suite {
     MatchDay,
     /// Rebalancing to a third node, compared with copying the same rows into raw RocksDB.
     Move,
-    /// The cost of a continuous backup, the speed of its replay, and a failover to a standby.
+    /// The cost of a continuous backup and of encryption, the speed of a replay, and moving to a standby.
     Shipping,
     /// Full-text search, compared with plain tantivy.
     Search,
@@ -54,7 +54,7 @@ pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     let metadata = Metadata::load()?;
     let bench = metadata.program(Profile::Dist, "kvs-bench");
     // A binary that is too old refuses these arguments.
-    let probe = ["shipping", "--runs", "1"];
+    let probe = ["shipping", "--only", "day"];
     // The benchmark links the store, so every change to the store would otherwise rebuild it.
     let is_reused = !values(args, "--kvs").is_empty()
         && sh::ask(Command::new(&bench).args(probe).arg("--help")).is_some();
@@ -79,6 +79,11 @@ pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
         setup::ready(&metadata, setup::Build::Own)?;
         let baseline = releases::build(&metadata, BASELINE, Profile::Dist, &TARGETS)?;
         command.arg("--baseline").arg(baseline).args(["--baseline-profile", Profile::Dist.name()]);
+    }
+    if let Some(commit) = baseline_release(args).filter(|_| suite == Suite::Shipping) {
+        setup::ready(&metadata, setup::Build::Own)?;
+        // The last `--baseline` counts.
+        command.arg("--baseline").arg(releases::build(&metadata, commit, Profile::Dist, &TARGETS)?);
     }
     sh::hand_over_to(&mut command)
 }
@@ -110,6 +115,12 @@ fn needs_baseline(args: &[OsString]) -> bool {
     is_named && values(args, "--baseline").is_empty()
 }
 
+/// Returns the release whose commit `--baseline` gives in place of a binary.
+fn baseline_release(args: &[OsString]) -> Option<&str> {
+    let given = values(args, "--baseline").pop();
+    given.filter(|given| releases::RELEASES.iter().any(|(commit, _)| commit == given))
+}
+
 /// Returns whether the list `flag` has an item that starts with `prefix`. An absent flag selects everything.
 fn selects(args: &[OsString], flag: &str, prefix: &str) -> bool {
     let lists = values(args, flag);
@@ -139,6 +150,18 @@ mod tests {
         ] {
             let args: Vec<_> = line.split(' ').map(OsString::from).collect();
             assert_eq!(needs_baseline(&args), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn only_the_commit_of_a_release_is_built() {
+        for (line, expected) in [
+            ("--only put", None),
+            ("--baseline old/kvs", None),
+            ("--only put --baseline 7b23f22", Some("7b23f22")),
+        ] {
+            let args: Vec<_> = line.split(' ').map(OsString::from).collect();
+            assert_eq!(baseline_release(&args), expected, "{line}");
         }
     }
 }
