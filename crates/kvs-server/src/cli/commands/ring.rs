@@ -1,5 +1,6 @@
 //! `kvs ring`: cluster status, membership changes, upgrades, and recovery from the loss of a voter majority.
 
+use std::fmt;
 use std::time::Duration;
 
 use kvs::Database;
@@ -19,6 +20,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::backup_status::describe_stop;
 use super::scrub;
 use super::top::age;
 use crate::cli::args::ring::{PlaceArgs, PlanCommand, RingCommand};
@@ -241,6 +243,51 @@ fn decode<T: DeserializeOwned>(reply: &Value, server: &Connection) -> Result<T> 
     Ok(T::deserialize(reply).map_err(|error| server.strange(false, &advise(error)))?)
 }
 
+pub(super) async fn read_status(server: &Connection) -> Result<RingStatus> {
+    let json = server.ring_status().await?;
+    Ok(serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?)
+}
+
+/// How messages name a cluster. It is displayed as `cluster NAME (ID)`, as far as those are known.
+pub(super) struct ClusterName {
+    name: Option<String>,
+    /// The start of the cluster's id, as backups record it. It is empty if unknown.
+    pub(super) id: String,
+}
+
+impl ClusterName {
+    const ID_DIGITS: usize = 12;
+
+    pub(super) fn of(status: &RingStatus) -> Self {
+        Self { name: status.cluster_name.clone(), ..Self::of_id(status.cluster_id.as_deref()) }
+    }
+
+    pub(super) fn of_id(id: Option<&str>) -> Self {
+        let digits = id.unwrap_or_default().chars().filter(|c| *c != '-');
+        Self { name: None, id: digits.take(Self::ID_DIGITS).collect() }
+    }
+
+    /// Asks the server. The name stays unknown after an error, because a user may lack the permission.
+    pub(super) async fn ask(server: &Connection) -> Self {
+        read_status(server).await.map_or_else(|_| Self::of_id(None), |status| Self::of(&status))
+    }
+
+    /// Returns `NAME (ID)`, or only the id.
+    pub(super) fn label(&self) -> Option<String> {
+        let id = Some(&self.id).filter(|id| !id.is_empty())?;
+        Some(self.name.as_ref().map_or_else(|| id.clone(), |name| format!("{name} ({id})")))
+    }
+}
+
+impl fmt::Display for ClusterName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.label() {
+            Some(label) => write!(f, "cluster {label}"),
+            None => f.write_str("the cluster"),
+        }
+    }
+}
+
 async fn status(connect: &ConnectArgs, out: &mut Output) -> Result {
     let server = connect.open_one().await?;
     let json = ask_status(&server).await?;
@@ -280,6 +327,7 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         false => format!("no: {}", status.stop_blockers.join("; ")),
     });
     let standby = "refuses writes until `kvs dump promote`; `kvs dump status` shows its lag";
+    let is_standby = status.standby && status.writes_stopped.is_none();
     let lines = [
         ("cluster", cluster),
         ("layout", layout),
@@ -288,7 +336,8 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         ("hash tags", status.groups.map(|groups| if groups { "yes" } else { "no" }.to_owned())),
         ("quorum", Some(format!("{},{},{} (N,W,R)", quorum.n, quorum.w, quorum.r))),
         ("state", Some(format!("{} ({})", status.label(), status.state.name()))),
-        ("standby", status.standby.then(|| standby.to_owned())),
+        ("standby", is_standby.then(|| standby.to_owned())),
+        ("writes", status.writes_stopped.as_ref().map(describe_stop)),
         ("unavailable", status.unavailable()),
         ("not ready", Some(status.problems.join(". Also: ")).filter(|text| !text.is_empty())),
         ("voters", status.voter_warning.clone()),
