@@ -86,6 +86,7 @@ mod standby;
 mod startup;
 #[path = "../support/mod.rs"]
 mod support;
+mod switch;
 mod tables;
 mod transactions;
 mod upgrade;

@@ -3,8 +3,10 @@
 use clap::Subcommand;
 
 #[cfg(feature = "server")]
-use super::point_in_time::{ChangesArgs, ReplayArgs};
-use super::{ArchiveArgs, ListBackupsArgs, RestoreArgs, SaveArgs};
+use super::pins::{PinArgs, ScheduledArchiveArgs};
+#[cfg(feature = "server")]
+use super::point_in_time::{ChangesArgs, ReplayArgs, ResolveArgs};
+use super::{ListBackupsArgs, RestoreArgs, SaveArgs, VerifyArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DumpCommand {
@@ -21,10 +23,14 @@ pub(crate) enum DumpCommand {
     /// List the archives in a directory or under an S3 prefix, oldest first
     ///
     /// If the location has a continuous backup, the spans of time that it can restore are listed before the archives.
+    /// Forks and missing objects are reported on stderr. To find damage too, use `kvs dump verify`.
     List(ListBackupsArgs),
     /// Show the state of a cluster's scheduled and continuous backups, or of a standby; needs --connect
     #[cfg(feature = "server")]
     Status,
+    #[cfg(feature = "server")]
+    #[command(visible_alias = "base")]
+    Now(super::promote::NowArgs),
     /// Verify an archive, and then restore all or part of it
     ///
     /// Restored keys overwrite those with the same names, and other data stays unless you add --replace. An archive from a
@@ -35,17 +41,41 @@ pub(crate) enum DumpCommand {
     /// List the flushes in a continuous backup, and the changes to some keys, to find the time to restore
     ///
     /// Without --name or --prefix, only flushes are listed. To undo a change, restore to a millisecond before its time.
-    /// Plain records have no log, so their changes are not listed. Needs no store.
+    /// Changes to plain records are not listed. Needs no store.
     #[cfg(feature = "server")]
     Changes(ChangesArgs),
     /// Write an ordinary archive of any time in a continuous backup; needs no store
     ///
-    /// The log is replayed onto its base, the last scheduled backup before that time. Plain records have no log, so they
-    /// are as of the base. TMPDIR needs space for twice the uncompressed base and log.
+    /// The log is replayed onto its base, the last scheduled backup before that time. If that base is damaged, an
+    /// older one is used. Plain records may lack their last seconds of writes; below feature level 5, they are as of the
+    /// base. TMPDIR needs space for twice the uncompressed base and log.
     #[cfg(feature = "server")]
     Replay(ReplayArgs),
-    /// Read a whole archive, check it for damage, and show what it holds; needs no store
-    Verify(ArchiveArgs),
+    /// Read a whole archive or continuous backup, check it for damage, and show what it holds; needs no store
+    ///
+    /// If LOCATION is a directory or an S3 prefix, all bases and segments of its continuous backup are read and checked.
+    ///
+    /// The exit status is 0 if the backup is intact. It is 1 if an object is damaged, missing or unreadable, if a fork is
+    /// unresolved, or if the backup is older than --max-age. It is 2 for wrong arguments, and 3 if the directory or prefix
+    /// has no continuous backup.
+    Verify(VerifyArgs),
+    /// Choose the side of a fork that a continuous backup keeps; needs no store
+    ///
+    /// A backup forks if a copy of the cluster ships to the same location, or if the cluster starts from older disks.
+    /// Restores and standbys then follow the side that you choose, and retention may delete the other side. Until it has
+    /// done so, you can choose again.
+    ///
+    /// First stop the unwanted copy, or give it another --backup-to. Otherwise the backup forks again.
+    #[cfg(feature = "server")]
+    Resolve(ResolveArgs),
+    /// Keep retention from deleting a scheduled backup; needs no store
+    ///
+    /// The pin is an empty file beside the archive, and replaces the archive's earlier pins.
+    #[cfg(feature = "server")]
+    Pin(PinArgs),
+    /// Let retention delete a pinned backup again; needs no store
+    #[cfg(feature = "server")]
+    Unpin(ScheduledArchiveArgs),
     /// Make a cluster writable again after an interrupted `kvs dump load --replace`, keeping the partly restored data
     Abort,
     /// Create a key for --backup-key-file; needs no store
@@ -60,4 +90,8 @@ pub(crate) enum DumpCommand {
     },
     #[cfg(feature = "server")]
     Promote(super::promote::PromoteArgs),
+    #[cfg(feature = "server")]
+    Switch(super::promote::SwitchArgs),
+    #[cfg(feature = "server")]
+    Resume(super::promote::ResumeArgs),
 }

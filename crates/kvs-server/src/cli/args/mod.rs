@@ -15,6 +15,8 @@ mod leaderboard;
 mod load;
 mod parse;
 #[cfg(feature = "server")]
+pub(crate) mod pins;
+#[cfg(feature = "server")]
 pub(crate) mod point_in_time;
 #[cfg(feature = "server")]
 pub(crate) mod promote;
@@ -45,7 +47,7 @@ use crate::serve::ServeOptions;
 #[cfg(feature = "server")]
 use ring::RingCommand;
 
-pub(crate) use backups::{ArchiveArgs, ListBackupsArgs, SaveArgs};
+pub(crate) use backups::{ArchiveArgs, ListBackupsArgs, SaveArgs, VerifyArgs};
 pub(crate) use demo::DemoArgs;
 pub(crate) use dump::DumpCommand;
 pub(crate) use export::{ExportArgs, ImportArgs, LiveArgs, RdbArgs};
@@ -312,7 +314,13 @@ impl Command {
             #[cfg(feature = "server")]
             Self::Ring(RingCommand::RecoverVoters { .. }) | Self::Serve(_) => Supports::Embedded,
             #[cfg(feature = "server")]
-            Self::Dump(DumpCommand::Status | DumpCommand::Promote(_))
+            Self::Dump(
+                DumpCommand::Status
+                | DumpCommand::Now(_)
+                | DumpCommand::Promote(_)
+                | DumpCommand::Switch(_)
+                | DumpCommand::Resume(_),
+            )
             | Self::Ring(_)
             | Self::User(_) => Supports::Server,
             _ => Supports::Both,

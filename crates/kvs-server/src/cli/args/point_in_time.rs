@@ -1,10 +1,10 @@
-//! Arguments of `kvs dump changes` and `kvs dump replay`, and those that select a time in a continuous backup.
+//! Arguments of `kvs dump changes`, `replay` and `resolve`, and those that select a time in a continuous backup.
 
 use std::num::NonZeroU64;
 use std::str::FromStr;
 
 use clap::Args;
-use kvs::archive::shipping::Until;
+use kvs::archive::shipping::{Selector, Until};
 use kvs_frontend::message;
 use kvs_frontend::parse::time::Time;
 use kvs_transfer::location::Location;
@@ -27,6 +27,31 @@ pub(crate) struct BackupArgs {
     pub(crate) keys: KeyArgs,
 }
 
+/// The arguments that name a continuous backup, and optionally one side of its fork.
+#[derive(Debug, Args)]
+pub(crate) struct SourceArgs {
+    #[command(flatten)]
+    pub(crate) backup: BackupArgs,
+    /// A chain from `kvs dump list`, to choose its side of a fork
+    #[arg(long, value_name = "N")]
+    chain: Option<u64>,
+}
+
+impl SourceArgs {
+    pub(crate) fn selector(&self) -> Selector {
+        Selector { cluster: self.backup.cluster.clone(), chain: self.chain, target: None }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ResolveArgs {
+    /// A chain on the side to keep, from `kvs dump list`. On a running cluster, `kvs dump status` shows its chain
+    #[arg(long, value_name = "N")]
+    pub(crate) chain: u64,
+    #[command(flatten)]
+    pub(crate) backup: BackupArgs,
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct ChangesArgs {
     /// List the changes to this key, in the database of --db or else in all
@@ -45,7 +70,7 @@ pub(crate) struct ChangesArgs {
     #[arg(long, value_name = "N")]
     pub(crate) limit: Option<NonZeroU64>,
     #[command(flatten)]
-    pub(crate) backup: BackupArgs,
+    pub(crate) source: SourceArgs,
 }
 
 #[derive(Debug, Args)]
@@ -54,7 +79,7 @@ pub(crate) struct ReplayArgs {
     #[arg(long, value_name = "TIME", default_value = "latest")]
     pub(crate) until: UntilArg,
     #[command(flatten)]
-    pub(crate) backup: BackupArgs,
+    pub(crate) source: SourceArgs,
     /// The archive to write: a file, a FIFO, `-` for stdout, or s3://BUCKET/KEY
     #[arg(value_parser = location_parser())]
     pub(crate) archive: Location,

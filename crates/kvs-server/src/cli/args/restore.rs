@@ -17,6 +17,10 @@ pub(crate) struct RestoreArgs {
     #[cfg(feature = "server")]
     #[arg(long, value_name = "ID", requires = "until")]
     pub(crate) cluster: Option<String>,
+    /// A chain from `kvs dump list`, to choose its side of a fork
+    #[cfg(feature = "server")]
+    #[arg(long, value_name = "N", requires = "until")]
+    pub(crate) chain: Option<u64>,
     /// Restore only this key, in the database of --db. For the search index X, pass search/X
     #[arg(long, conflicts_with = "prefix")]
     pub(crate) name: Option<String>,

@@ -1,25 +1,21 @@
-//! `kvs dump save`, `list` and `keygen`: making and finding backups.
+//! `kvs dump save` and `keygen`: making backups.
 
-use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::pin::pin;
 
-use indicatif::{HumanBytes, HumanCount};
+use indicatif::HumanCount;
 use kvs::ReserveGuard;
 use kvs::archive::{ArchiveError, Progress};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message;
-use kvs_terminal::Alignment::{Left, Right};
+use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
-use kvs_terminal::{Output, or_dash};
-use kvs_transfer::location::name::{BackupName, ENCRYPTED_SUFFIX, timestamp};
-use kvs_transfer::location::{
-    Entry, KeyFile, LocalArchive, Location, Payload, S3Options, local, until,
-};
+use kvs_transfer::location::name::ENCRYPTED_SUFFIX;
+use kvs_transfer::location::{KeyFile, LocalArchive, Location, Payload, S3Options, local, until};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::args::{ArchiveArgs, ListBackupsArgs, SaveArgs};
+use crate::cli::args::{ArchiveArgs, SaveArgs};
 use crate::cli::target::Target;
 use crate::signals::Signals;
 
@@ -132,71 +128,4 @@ pub(super) fn report(
         return Ok(());
     }
     out.line(text, json)
-}
-
-/// A row of `kvs dump list`. Only scheduled backups have a cluster.
-#[derive(Serialize)]
-struct ListedArchive {
-    location: String,
-    time_ms: u64,
-    size: u64,
-    cluster: Option<String>,
-    cluster_id: Option<String>,
-}
-
-/// `kvs dump list`
-pub(super) async fn list(args: ListBackupsArgs, out: &mut Output) -> Result {
-    let describe = |Entry { name, size, modified_ms }| {
-        let scheduled = BackupName::parse(&name);
-        let started_ms = scheduled.as_ref().and_then(|it| it.time.as_millisecond().try_into().ok());
-        let (cluster, cluster_id) = scheduled.map(|it| (it.cluster, it.cluster_id)).unzip();
-        let location = args.location.join(&name).to_string();
-        ListedArchive {
-            location,
-            time_ms: started_ms.unwrap_or(modified_ms),
-            size,
-            cluster,
-            cluster_id,
-        }
-    };
-    let is_archive = |file: &Entry| !file.name.starts_with('.') && !file.name.ends_with(".partial");
-    #[cfg_attr(not(feature = "server"), expect(unused_variables, reason = "only spans need a key"))]
-    let keys = args.keys.checked()?;
-    let files = args.location.list(&args.s3.options()).await?;
-    let mut archives: Vec<_> = files.into_iter().filter(is_archive).map(describe).collect();
-    archives.sort_by(|a, b| (a.time_ms, &a.location).cmp(&(b.time_ms, &b.location)));
-
-    #[cfg(feature = "server")]
-    super::point_in_time::list_spans(&args.location, &args.s3.options(), keys, out).await?;
-    let clusters: BTreeSet<_> = archives.iter().filter_map(|it| it.cluster_id.as_ref()).collect();
-    if out.is_json() {
-        archives.iter().try_for_each(|archive| out.json(archive))?;
-    } else {
-        let rows = archives.iter().map(|archive| {
-            [
-                timestamp(archive.time_ms).to_string(),
-                or_dash(archive.cluster.as_ref()),
-                or_dash(archive.cluster_id.as_ref()),
-                HumanBytes(archive.size).to_string(),
-                archive.location.clone(),
-            ]
-        });
-        let header = ["TIME", "CLUSTER", "ID", "SIZE", "ARCHIVE"];
-        out.columns(Some(header), [Left, Left, Left, Right, Left], rows)?;
-    }
-    out.flush()?;
-    if archives.is_empty() {
-        message::note(
-            &format!("there are no archives directly in {}", args.location),
-            out.is_json(),
-        );
-    } else if clusters.len() > 1 {
-        let note = format!(
-            "these backups are from {} clusters. A cluster that lost its data has a new id, and its backups may be \
-             empty: restore the newest archive with the old id",
-            clusters.len()
-        );
-        message::note(&note, out.is_json());
-    }
-    Ok(())
 }

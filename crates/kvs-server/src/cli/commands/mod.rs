@@ -1,5 +1,8 @@
 //! The implementations of the subcommands, with a module per command group.
 
+mod backup_list;
+#[cfg(feature = "server")]
+mod backup_now;
 #[cfg(feature = "server")]
 mod backup_status;
 mod backups;
@@ -18,6 +21,8 @@ mod leaderboard;
 mod list;
 mod manual;
 #[cfg(feature = "server")]
+mod pins;
+#[cfg(feature = "server")]
 mod point_in_time;
 #[cfg(feature = "server")]
 mod promote;
@@ -29,6 +34,8 @@ mod schema;
 #[cfg(feature = "server")]
 mod scrub;
 mod sorted;
+#[cfg(feature = "server")]
+mod switch;
 mod table;
 mod timeline;
 #[cfg(feature = "server")]
@@ -36,6 +43,7 @@ mod token;
 mod top;
 #[cfg(feature = "server")]
 mod user;
+mod verify;
 
 use kvs_frontend::error::Result;
 use kvs_terminal::Output;

@@ -1,9 +1,8 @@
-//! `kvs dump load`, `kvs dump verify` and `kvs dump abort`.
+//! `kvs dump load` and `kvs dump abort`.
 
-use std::future::ready;
 use std::io::ErrorKind;
 
-use indicatif::{HumanBytes, HumanCount};
+use indicatif::HumanCount;
 use jiff::Timestamp;
 use kvs::Kvs;
 use kvs::archive::{self, RestoreOptions, RestoreReport, RestoredUsers, Summary};
@@ -12,7 +11,7 @@ use kvs_frontend::message::one_line;
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::location::{LocalArchive, Location};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::cli::args::{ArchiveArgs, RestoreArgs};
@@ -23,8 +22,39 @@ use crate::signals::Signals;
 pub(crate) struct Prepared {
     pub(super) local: LocalArchive,
     pub(super) kvs: Kvs,
-    /// The time that `--until` has selected.
-    pub(super) time_ms: Option<u64>,
+    /// What `--until` has selected.
+    pub(super) source: Option<Source>,
+}
+
+/// The part of a continuous backup that an archive was replayed from.
+#[derive(Serialize)]
+#[cfg_attr(not(feature = "server"), allow(dead_code, reason = "only a replay has a source"))]
+pub(super) struct Source {
+    pub(super) time_ms: u64,
+    pub(super) cluster: String,
+    pub(super) chain: u64,
+    pub(super) skipped_bases: Vec<String>,
+    /// The lines that describe it.
+    #[serde(skip)]
+    pub(super) text: String,
+}
+
+/// The cluster that a restore writes to.
+#[derive(Deserialize)]
+pub(super) struct TargetCluster {
+    pub(super) cluster_id: String,
+    cluster_name: String,
+}
+
+impl TargetCluster {
+    /// Returns `None` for an embedded store, and if the server doesn't tell. A restore works without it.
+    pub(super) async fn of(target: &Target) -> Option<Self> {
+        if target.connect.is_empty() {
+            return None;
+        }
+        let status = async { target.connect.open_one().await.ok()?.ring_status().await.ok() };
+        serde_json::from_str(&Box::pin(status).await?).ok()
+    }
 }
 
 /// The JSON output of `kvs dump load`.
@@ -32,8 +62,8 @@ pub(crate) struct Prepared {
 struct Loaded {
     #[serde(flatten)]
     report: RestoreReport,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    time_ms: Option<u64>,
+    #[serde(flatten)]
+    source: Option<Source>,
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<&'static str>,
 }
@@ -48,7 +78,7 @@ pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -
         }
         prepare(&args, target).await
     };
-    let Prepared { local, kvs, time_ms } = unless_stopped(&mut signals, Box::pin(prepared)).await?;
+    let Prepared { local, kvs, source } = unless_stopped(&mut signals, Box::pin(prepared)).await?;
     let mut options = RestoreOptions::default().replace(args.replace);
     if args.replace_users || args.keep_users {
         options = options.replace_users(args.replace_users);
@@ -87,13 +117,16 @@ pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -
         .as_ref()
         .map(|names| format!("\nleft out, because they are malformed: {names}"));
     let unreadable = unreadable.unwrap_or_default();
-    let time = time_ms.map(|ms| format!(", as of {}", precise(ms))).unwrap_or_default();
-    let records = report.records_ms.map(|ms| format!("\n{}", records_note(ms))).unwrap_or_default();
-    let text = format!("loaded {} rows{time}{records}{users}{unreadable}", HumanCount(report.rows));
+    let times = match (&source, report.records_ms) {
+        (Some(source), _) => format!(", as of {}\n{}", precise(source.time_ms), source.text),
+        (None, Some(ms)) => format!("\n{}", records_time(ms)),
+        (None, None) => String::new(),
+    };
+    let text = format!("loaded {} rows{times}{users}{unreadable}", HumanCount(report.rows));
     let warning = report.users.and_then(RestoredUsers::warning);
     let warnings = report.retry_warning.into_iter().chain(warning);
     let text = warnings.fold(text, |text, warning| format!("{text}\nwarning: {warning}"));
-    out.line(text, &Loaded { report, time_ms, warning })
+    out.line(text, &Loaded { report, source, warning })
 }
 
 /// Fetches the archive, and opens the store.
@@ -104,15 +137,16 @@ async fn prepare(args: &RestoreArgs, target: &Target) -> Result<Prepared> {
         let summary = archive::verify(local.path()).await.map_err(explain)?;
         let taken = taken(&summary).map(|time| format!(", taken at {time}")).unwrap_or_default();
         let records =
-            summary.records_ms.map(|ms| format!("; {}", records_note(ms))).unwrap_or_default();
+            summary.records_ms.map(|ms| format!("; {}", records_time(ms))).unwrap_or_default();
         let details = format!("{} rows{taken}{records}", HumanCount(summary.rows));
-        return Err(needs_confirmation(args, target, &details, Some(summary.has_users)));
+        let (cluster, has_users) = (TargetCluster::of(target).await, Some(summary.has_users));
+        return Err(needs_confirmation(args, target, cluster, &details, has_users));
     }
     if target.connect.is_empty() {
         // Verify first, so that an invalid file does not leave an empty store behind.
         archive::check(local.path()).await.map_err(explain)?;
     }
-    Ok(Prepared { local, kvs: target.open_or_create().await?, time_ms: None })
+    Ok(Prepared { local, kvs: target.open_or_create().await?, source: None })
 }
 
 /// Fetches and decrypts the archive to load. If the location may be a directory of backups, the error says how to restore from one.
@@ -133,16 +167,17 @@ async fn fetch(
     let fetched = location.fetch(&s3.options(), target.reserve_guard()).await;
     let fetched = fetched.map_err(|failure| match &failure {
         Failure::Usage(problem) => Failure::Usage(format!("{problem}{advice}")),
-        Failure::Input { source, .. }
-            if source.kind() == ErrorKind::NotFound
-                && matches!(location, Location::S3 { key, .. } if !key.ends_with(".zip") && !key.ends_with(".zip.age")) =>
-        {
-            Failure::Refused(one_line(&failure) + advice)
-        }
+        _ if may_be_prefix(location, &failure) => Failure::Refused(one_line(&failure) + advice),
         _ => failure,
     })?;
     let decrypted = fetched.decrypt(keys, target.reserve_guard()).await;
     decrypted.map_err(|failure| Failure::Refused(one_line(&failure) + ". Nothing was changed"))
+}
+
+/// Returns whether fetching `location` may have failed because it is an S3 prefix instead of an archive.
+pub(super) fn may_be_prefix(location: &Location, failure: &Failure) -> bool {
+    matches!(failure, Failure::Input { source, .. } if source.kind() == ErrorKind::NotFound)
+        && matches!(location, Location::S3 { key, .. } if !key.ends_with(".zip") && !key.ends_with(".zip.age"))
 }
 
 /// Runs `work`, which changes no data, until a signal arrives. The signal's default action would leave a fetched archive behind.
@@ -161,6 +196,7 @@ pub(super) async fn unless_stopped<T>(
 pub(super) fn needs_confirmation(
     args: &RestoreArgs,
     target: &Target,
+    cluster: Option<TargetCluster>,
     details: &str,
     has_users: Option<bool>,
 ) -> Failure {
@@ -172,6 +208,10 @@ pub(super) fn needs_confirmation(
         }
         (None, None) => "all data in all databases".to_owned(),
     };
+    let cluster = cluster.map(|TargetCluster { cluster_id, cluster_name }| {
+        format!(" The target is cluster {} ({cluster_id}).", cluster_name.escape_debug())
+    });
+    let cluster = cluster.unwrap_or_default();
     let read_only = match target.connect.is_empty() {
         true => "",
         false => {
@@ -192,42 +232,14 @@ pub(super) fn needs_confirmation(
         _ => "",
     };
     Failure::Refused(format!(
-        "--replace deletes {deleted}, and then loads the backup {} ({details}).{users}{read_only} Nothing was changed. To \
+        "--replace deletes {deleted}, and then loads the backup {} ({details}).{cluster}{users}{read_only} Nothing was changed. To \
          continue, add --delete-current-data",
         args.archive.location
     ))
 }
 
-pub(crate) async fn verify(args: ArchiveArgs, out: &mut Output) -> Result {
-    let is_json = out.is_json();
-    let verified = async {
-        let (keys, reserve) = (args.keys.checked()?, || ready(kvs::ReserveGuard::default()));
-        let local = args.location.fetch(&args.s3.options(), reserve()).await?;
-        let _spinner = progress::spinner(is_json, "verifying");
-        let local = local.decrypt(keys, reserve()).await?;
-        archive::verify(local.path()).await.map_err(|error| local.explain(error))
-    };
-    let mut signals = Signals::new()?;
-    let summary = unless_stopped(&mut signals, Box::pin(verified)).await?;
-    let mut lines = vec![
-        format!("{} is intact: {} rows", args.location, HumanCount(summary.rows)),
-        format!("taken: {}", taken(&summary).unwrap_or_else(|| "unknown".to_owned())),
-    ];
-    lines.extend(summary.records_ms.map(records_note));
-    for (database, types) in &summary.entities {
-        let types = types.iter().map(|(kind, count)| format!("{kind} {}", HumanCount(*count)));
-        lines.push(format!("database {database}: {}", types.collect::<Vec<_>>().join(", ")));
-    }
-    lines.extend([
-        format!("records: {}", HumanCount(summary.records)),
-        format!("files and search indexes: {}", HumanBytes(summary.file_bytes)),
-        format!("users: {}", if summary.has_users { "yes" } else { "no" }),
-    ]);
-    out.line(lines.join("\n"), &summary)
-}
-
 /// Formats the time of the backup, if the archive has it.
-fn taken(summary: &Summary) -> Option<String> {
+pub(super) fn taken(summary: &Summary) -> Option<String> {
     if summary.records_ms.is_some() {
         return summary.taken_ms.map(precise);
     }
@@ -241,7 +253,13 @@ pub(super) fn precise(ms: u64) -> String {
     format!("{:.3}", time.unwrap_or(Timestamp::MAX))
 }
 
-/// Says that the records from a continuous backup are older than its other data.
+/// States the time of the records in a replayed archive.
+pub(super) fn records_time(records_ms: u64) -> String {
+    format!("plain records are as of {}", precise(records_ms))
+}
+
+/// Says that the records are older than the other data, as they are in a continuous backup below feature level 5.
+#[cfg(feature = "server")]
 pub(super) fn records_note(records_ms: u64) -> String {
     format!("plain records have no log, and are as of the base: {}", precise(records_ms))
 }

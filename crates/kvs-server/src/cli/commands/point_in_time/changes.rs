@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use kvs::archive::shipping::{Change, ChangeFilter, ChangeKind, Until};
+use kvs::archive::shipping::{Change, ChangeFilter, ChangeKind, Repository, Until};
 use kvs::{Database, ReserveGuard};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message;
@@ -25,8 +25,10 @@ struct ListedChange {
 
 pub(crate) async fn run(args: ChangesArgs, database: Option<Database>, out: &mut Output) -> Result {
     let filter = filter(&args, database, out.is_json())?;
-    let (s3, keys) = (args.backup.s3.options(), args.backup.keys.checked()?);
-    let repository = super::open(&args.backup.location, &s3, keys, ReserveGuard::default())?;
+    let backup = &args.source.backup;
+    let (s3, keys) = (backup.s3.options(), backup.keys.checked()?);
+    let repository = super::open(&backup.location, &s3, keys, ReserveGuard::default())?;
+    name_source(&repository, &filter, out.is_json()).await;
     let spinner = progress::spinner(out.is_json(), "reading the log");
     // Both ends run in this task, so the queue is emptied whenever the reader waits for a segment.
     let (sender, mut receiver) = unbounded_channel();
@@ -60,14 +62,24 @@ pub(crate) async fn run(args: ChangesArgs, database: Option<Database>, out: &mut
     read.map_err(shipping_failure)?;
     if is_empty {
         let note = match filter.prefix {
-            Some(_) => {
-                "no changes were found. Plain records have no log, so their changes are never listed"
-            }
+            Some(_) => "no changes were found. Changes to plain records are never listed",
             None => "no flushes were found. To list the changes to keys, add --name or --prefix",
         };
         message::note(note, out.is_json());
     }
     Ok(())
+}
+
+/// Says whose changes follow, and warns of a fork. If the backup is unusable, reading the changes reports that.
+async fn name_source(repository: &Repository, filter: &ChangeFilter, is_json: bool) {
+    let until = match *filter.times.end() {
+        u64::MAX => Until::Latest,
+        ms => Until::Time(ms),
+    };
+    if let Ok(point) = repository.locate(&filter.selector, until).await {
+        message::note(&format!("reading the log of {}", point.span.describe_cluster()), is_json);
+        super::warn_of_fork(&point, is_json);
+    }
 }
 
 fn filter(args: &ChangesArgs, database: Option<Database>, is_json: bool) -> Result<ChangeFilter> {
@@ -80,7 +92,7 @@ fn filter(args: &ChangesArgs, database: Option<Database>, is_json: bool) -> Resu
         return Err(Failure::Usage("--since is later than --until".to_owned()));
     }
     Ok(ChangeFilter {
-        cluster: args.backup.cluster.clone(),
+        selector: args.source.selector(),
         times: since_ms..=until_ms,
         database,
         prefix: args.name.as_deref().or(args.prefix.as_deref()).map(Vec::from),

@@ -1,22 +1,21 @@
 //! The commands that read a continuous backup.
 //!
 //! - [`changes`]: finds the time to restore. [`replay`]: writes or restores the data of that time.
+//! - [`spans`]: what can be restored. [`verify`]: reads and checks all of it. [`resolve`]: ends a fork.
 
 pub(super) mod changes;
 pub(super) mod replay;
+pub(super) mod resolve;
+pub(super) mod spans;
+pub(super) mod verify;
 
 use kvs::ReserveGuard;
-use kvs::archive::shipping::{Repository, Span};
+use kvs::archive::shipping::{Repository, RestorePoint, Span};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::{self, one_line};
-use kvs_terminal::Alignment::Left;
-use kvs_terminal::Output;
-use kvs_transfer::location::{KeyFile, Location, RepositoryOptions, S3Options, shipping_failure};
-use serde_json::json;
+use kvs_transfer::location::{KeyFile, Location, RepositoryOptions, S3Options};
 
-use super::restore::precise;
-
-/// Opens a continuous backup for reading. Its directory must exist.
+/// Opens a continuous backup. Its directory must exist.
 fn open(
     location: &Location,
     s3: &S3Options,
@@ -39,24 +38,24 @@ fn open(
     })
 }
 
-/// Prints the spans for `kvs dump list`. They come before the archives, so that the last line stays the newest archive.
-pub(super) async fn list_spans(
-    location: &Location,
-    s3: &S3Options,
-    keys: Option<&KeyFile>,
-    out: &mut Output,
-) -> Result {
-    let spans = open(location, s3, keys, ReserveGuard::default())?.spans().await;
-    // The archives are usable without the log.
-    let spans = spans.unwrap_or_else(|error| {
-        let error = one_line(&shipping_failure(error));
-        message::note(&format!("continuous backups are not listed: {error}"), out.is_json());
-        Vec::new()
-    });
-    if out.is_json() || spans.is_empty() {
-        return spans.iter().try_for_each(|span| out.json(&json!({ "span": span })));
+/// Names the cluster and the chain of a span.
+fn describe(span: &Span) -> String {
+    format!("{}, chain {}", span.describe_cluster(), span.chain)
+}
+
+/// Warns if `point` is on one side of a fork that the operator hasn't chosen.
+fn warn_of_fork(point: &RestorePoint, is_json: bool) {
+    if let Some(warning) = &point.warning {
+        message::note(&format!("WARNING: {warning}"), is_json);
     }
-    let row = |span: Span| [precise(span.from_ms), precise(span.until_ms), span.cluster];
-    out.columns(Some(["RESTORABLE FROM", "UNTIL", "ID"]), [Left; 3], spans.into_iter().map(row))?;
-    out.plain("")
+}
+
+/// Adds to a failure that nothing was changed, and keeps its exit code.
+fn unchanged(failure: Failure) -> Failure {
+    let text = format!("{}. Nothing was changed", one_line(&failure).trim_end_matches('.'));
+    match failure {
+        Failure::NotFound(_) => Failure::NotFound(text),
+        Failure::Usage(_) => Failure::Usage(text),
+        _ => Failure::Refused(text),
+    }
 }

@@ -4,25 +4,31 @@ use std::mem::discriminant;
 
 use indicatif::HumanCount;
 use kvs::ReserveGuard;
-use kvs::archive::shipping::{ReplayProgress, Replayed, Repository, RestorePoint};
-use kvs_frontend::error::{Failure, Result};
-use kvs_frontend::message::one_line;
+use kvs::archive::shipping::{ReplayProgress, Replayed, Repository, RestorePoint, Selector};
+use kvs_frontend::error::Result;
+use kvs_frontend::message;
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::location::{LocalArchive, shipping_failure};
 
+use super::{describe, unchanged, warn_of_fork};
 use crate::cli::args::RestoreArgs;
 use crate::cli::args::point_in_time::{ReplayArgs, UntilArg};
 use crate::cli::commands::backups::{check_destination, report, send, stage};
 use crate::cli::commands::restore::{
-    Prepared, needs_confirmation, precise, records_note, unless_stopped,
+    Prepared, Source, TargetCluster, needs_confirmation, precise, records_note, records_time,
+    unless_stopped,
 };
 use crate::cli::target::Target;
 use crate::signals::Signals;
 
+/// Records are copied into the log shortly after each write. Only a longer delay is worth reporting.
+const RECORDS_LAG_MS_MAX: u64 = 10_000;
+
 /// `kvs dump replay`
 pub(crate) async fn run(args: ReplayArgs, target: &Target, out: &mut Output) -> Result {
-    let ReplayArgs { until, backup, archive } = args;
+    let ReplayArgs { until, source, archive } = args;
+    let backup = &source.backup;
     let (s3, keys, is_json) = (backup.s3.options(), backup.keys.checked()?, out.is_json());
     check_destination(&archive, &s3)?;
     let mut signals = Signals::new()?;
@@ -30,10 +36,11 @@ pub(crate) async fn run(args: ReplayArgs, target: &Target, out: &mut Output) -> 
     let replayed = async {
         let reserve = target.reserve_guard().await;
         let repository = super::open(&backup.location, &s3, keys, reserve).map_err(unchanged)?;
-        let point = locate(&repository, backup.cluster.as_deref(), until, is_json).await?;
-        replay(&repository, &point, &local, reserve, is_json).await
+        let point = locate(&repository, &source.selector(), until, is_json).await?;
+        let replayed = replay(&repository, &point, &local, reserve, is_json).await?;
+        Ok((point, replayed))
     };
-    let replayed = unless_stopped(&mut signals, Box::pin(replayed)).await?;
+    let (point, replayed) = unless_stopped(&mut signals, Box::pin(replayed)).await?;
     if !is_in_place {
         let stop = async {
             signals.next().await;
@@ -47,7 +54,7 @@ pub(crate) async fn run(args: ReplayArgs, target: &Target, out: &mut Output) -> 
         HumanCount(replayed.entries),
         HumanCount(replayed.segments),
         replayed.base,
-        records_note(replayed.records_ms)
+        describe_source(&point, &replayed)
     );
     report(&archive, &text, &replayed, out)
 }
@@ -66,29 +73,43 @@ pub(crate) async fn prepare_load(
     };
     let repository =
         super::open(location, &args.archive.s3.options(), keys, reserve).map_err(unchanged)?;
-    let point = locate(&repository, args.cluster.as_deref(), until, is_json).await?;
+    let cluster = TargetCluster::of(target).await;
+    let selector = Selector {
+        cluster: args.cluster.clone(),
+        chain: args.chain,
+        target: cluster.as_ref().map(|it| it.cluster_id.clone()),
+    };
+    let point = locate(&repository, &selector, until, is_json).await?;
     if args.replace && !args.delete_current_data {
-        let details =
-            format!("as of {}; {}", precise(point.time_ms), records_note(point.records_ms()));
-        return Err(needs_confirmation(args, target, &details, None));
+        let records = point.has_old_records.then(|| format!("; {}", records_note(point.base_ms())));
+        let (time, records) = (precise(point.time_ms), records.unwrap_or_default());
+        let details = format!("{}, as of {time}{records}", describe(&point.span));
+        return Err(needs_confirmation(args, target, cluster, &details, None));
     }
     let local = LocalArchive::temporary(location)?.1;
-    replay(&repository, &point, &local, reserve, is_json).await?;
-    Ok(Prepared { local, kvs: target.open_or_create().await?, time_ms: Some(point.time_ms) })
+    let replayed = replay(&repository, &point, &local, reserve, is_json).await?;
+    let text = describe_source(&point, &replayed);
+    let Replayed { time_ms, cluster, chain, skipped_bases, .. } = replayed;
+    let source = Some(Source { time_ms, cluster, chain, skipped_bases, text });
+    Ok(Prepared { local, kvs: target.open_or_create().await?, source })
 }
 
 async fn locate(
     repository: &Repository,
-    cluster: Option<&str>,
+    selector: &Selector,
     until: UntilArg,
     is_json: bool,
 ) -> Result<RestorePoint> {
     let until = until.resolve(is_json);
-    let _spinner = progress::spinner(is_json, "finding the base");
-    repository.locate(cluster, until).await.map_err(shipping_failure).map_err(unchanged)
+    let spinner = progress::spinner(is_json, "finding the base");
+    let point = repository.locate(selector, until).await;
+    drop(spinner);
+    let point = point.map_err(shipping_failure).map_err(unchanged)?;
+    warn_of_fork(&point, is_json);
+    Ok(point)
 }
 
-/// Replays with a progress bar for each stage.
+/// Replays with a progress bar for each stage, and warns of the damaged bases that were skipped.
 async fn replay(
     repository: &Repository,
     point: &RestorePoint,
@@ -98,7 +119,7 @@ async fn replay(
 ) -> Result<Replayed> {
     let (mut bar, mut stage) =
         (progress::spinner(is_json, "fetching and verifying the base"), None);
-    let since_base = |ms: u64| ms.saturating_sub(point.records_ms());
+    let since_base = |ms: u64| ms.saturating_sub(point.base_ms());
     let mut show = |progress: ReplayProgress| {
         let (label, unit, position, total) = match progress {
             ReplayProgress::Base(rows) => ("reading the base", Unit::Rows, rows, None),
@@ -117,19 +138,23 @@ async fn replay(
         }
         bar.set_position(position);
     };
-    repository
-        .replay(point, to.path(), reserve, &mut show)
-        .await
-        .map_err(shipping_failure)
-        .map_err(unchanged)
+    let replayed = repository.replay(point, to.path(), reserve, &mut show).await;
+    drop(bar);
+    let replayed = replayed.map_err(shipping_failure).map_err(unchanged)?;
+    for problem in &replayed.skipped_bases {
+        message::note(&format!("WARNING: an older base was used, because {problem}"), is_json);
+    }
+    Ok(replayed)
 }
 
-/// Adds to a failure that nothing was changed, and keeps its exit code.
-fn unchanged(failure: Failure) -> Failure {
-    let text = format!("{}. Nothing was changed", one_line(&failure).trim_end_matches('.'));
-    match failure {
-        Failure::NotFound(_) => Failure::NotFound(text),
-        Failure::Usage(_) => Failure::Usage(text),
-        _ => Failure::Refused(text),
+/// Names the cluster and the chain of a replay, and says if its records are older than its other data.
+fn describe_source(point: &RestorePoint, replayed: &Replayed) -> String {
+    let source = format!("from: {}", describe(&point.span));
+    if point.has_old_records {
+        format!("{source}\n{}", records_note(replayed.records_ms))
+    } else if replayed.time_ms.saturating_sub(replayed.records_ms) > RECORDS_LAG_MS_MAX {
+        format!("{source}\n{}", records_time(replayed.records_ms))
+    } else {
+        source
     }
 }
