@@ -106,10 +106,7 @@ fn writes_continue_without_the_destination_and_a_gap_gets_a_new_base() {
     for name in ["last_gap", "restorable_from", "restorable_until"] {
         assert!(metric(&node, &format!("kvs_backup_{name}_timestamp_seconds")) > 0.0, "{name}");
     }
-    assert_contains(
-        &node.run(&["dump", "status"]),
-        &["restorable:", "last gap:", "as of the base"],
-    );
+    assert_contains(&node.run(&["dump", "status"]), &["restorable:", "last gap:", "chain:"]);
     assert_eq!(restore(&to).client().retry::<u64>(cmd("GET").arg("count")), count);
     assert_eq!(files(&to.join("log/bases"), "").len(), 2, "each chain needs only one base");
 }
@@ -122,6 +119,8 @@ fn segments_that_vanish_during_a_restart_are_a_gap() {
     wait_until_shipped(&node);
     let segments = log.join(files(backups.path(), ".zip")[0].split('-').nth(1).unwrap());
     let mut restart_after = |damage: &dyn Fn()| {
+        // An idle cluster stores no segments.
+        node.client().retry::<()>(cmd("INCR").arg("count"));
         node.terminate();
         damage();
         node.start();

@@ -97,6 +97,7 @@ fn a_cluster_runs_each_backup_once_and_hides_its_state() {
         let error = status["last_failure"]["error"].as_str().unwrap_or_default();
         status["failures"] != 0 && error.starts_with("the command failed (exit status: 3)")
     });
+    assert_fails(&cluster[1].output(&["dump", "now"]), "failed on");
     cluster[0].client().retry::<()>(&cmd("FLUSHALL"));
     let seconds = failed["last_good"]["started_ms"].as_f64().unwrap() / 1_000.0;
     let metric = format!("\nkvs_backup_last_success_timestamp_seconds {seconds}\n");

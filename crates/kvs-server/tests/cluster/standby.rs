@@ -16,7 +16,7 @@ use crate::scheduled_backups::wait_for;
 use crate::support::{assert_contains, assert_fails, stdout_of};
 use crate::until_true;
 
-fn standby_of(location: &Path) -> [&str; 4] {
+pub(crate) fn standby_of(location: &Path) -> [&str; 4] {
     ["--buckets", "16", "--standby-of", location.to_str().unwrap()]
 }
 
@@ -33,7 +33,7 @@ fn len(node: &Node, feed: &str) -> u64 {
 
 /// Waits until a standby has applied everything up to now, and returns its status.
 #[track_caller]
-fn catch_up(standby: &Node) -> Value {
+pub(crate) fn catch_up(standby: &Node) -> Value {
     let now = Some(now_ms());
     wait_for(standby, |status| status["standby"]["time_ms"].as_u64() > now)
 }
@@ -49,6 +49,7 @@ fn a_cluster_with_data_does_not_become_a_standby() {
     node.flags.clear();
     node.start();
     assert_eq!(buy(&node, "b"), 2);
+    assert_fails(&node.output(&["dump", "now"]), "no reachable node has a backup schedule");
 }
 
 #[test]
@@ -78,7 +79,7 @@ fn a_standby_follows_across_a_crash_and_takes_over() {
     }
     assert_contains(&standby.redis("SET coins 1"), &["-READONLY"]);
     assert_contains(&standby.run(&["ring", "status"]), &["\nstandby "]);
-    assert_contains(&standby.run(&["dump", "status"]), &["following", "as of the base"]);
+    assert_contains(&standby.run(&["dump", "status"]), &["cluster:", "following", "chain:"]);
     assert_contains(&standby.get("/v1/backups"), &[r#""phase":"following""#]);
     standby.wait_for_http("/readyz", "200 OK");
     standby.wait_for_http("/servez", "200 OK");
@@ -100,7 +101,7 @@ fn a_standby_follows_across_a_crash_and_takes_over() {
     let notes = String::from_utf8_lossy(&promoted.stderr);
     assert!(notes.contains("keep the old primary") && !notes.contains("WARNING"), "{notes}");
     let report = stdout_of(promoted);
-    assert_contains(&report, &["accepts writes", "as of the base"]);
+    assert_contains(&report, &["accepts writes", "was a standby of cluster"]);
     assert_eq!(["a", "b", "c"].map(|id| buy(&standby, id)), [1, 2, 3]);
     assert!(wait_until_shipped(&standby)["standby"].is_null());
 
@@ -130,7 +131,14 @@ fn a_delayed_standby_stops_before_a_mistake() {
 
     assert_fails(&standby.output(&["dump", "promote"]), "has a delay");
     assert_fails(&standby.output(&["dump", "promote", "--until", "2020-01-01"]), "already reached");
-    let report = standby.run(&["dump", "promote", "--json", "--until", &before_ms.to_string()]);
+    let report = standby.run(&[
+        "dump",
+        "promote",
+        "--rehearsal",
+        "--json",
+        "--until",
+        &before_ms.to_string(),
+    ]);
     assert_contains(&report, &[&format!(r#""time_ms":{before_ms}"#), r#""is_consistent":true"#]);
     assert_eq!(len(&standby, "purchases"), 1);
 

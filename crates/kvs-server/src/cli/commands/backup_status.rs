@@ -156,7 +156,7 @@ fn standby(status: StandbyStatus) -> Lines {
 }
 
 /// Gives the time of the plain records if it is well before `time_ms`, the time of the other data.
-fn old_records(records_ms: Option<u64>, time_ms: Option<u64>) -> Option<String> {
+pub(super) fn old_records(records_ms: Option<u64>, time_ms: Option<u64>) -> Option<String> {
     let (records_ms, time_ms) = records_ms.zip(time_ms)?;
     let is_old = time_ms.saturating_sub(records_ms) > RECORDS_LAG_MS;
     is_old.then(|| format!("plain records are older, as of {}", precise(records_ms)))

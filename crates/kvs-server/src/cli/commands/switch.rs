@@ -21,7 +21,7 @@ use kvs_terminal::{Output, progress};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use super::backup_status::{self, lag, phase_name};
+use super::backup_status::{self, lag, old_records, phase_name};
 use super::promote::{fence_note, promote};
 use super::restore::precise;
 use super::ring::{ClusterName, read_status};
@@ -50,6 +50,7 @@ struct Cluster {
 }
 
 impl Cluster {
+    /// Reading the status of backups needs an admin, so this also checks the login before anything changes.
     async fn open(servers: Servers) -> Result<Self> {
         let server = servers.open_one(REPLY_TIMEOUT).await?;
         let (ring, backups) = (read_status(&server).await?, backup_status::read(&server).await?);
@@ -154,7 +155,7 @@ fn standby_servers(args: &SwitchArgs, connect: &ConnectArgs) -> Result<Servers> 
         None => primary.as_ref().and_then(|it| it.authority.clone()),
     };
     let password = match &args.to_password_file {
-        Some(path) => Some(secret::password(path)?),
+        Some(path) => Some(secret::password_of(path, "--to-password-file")?),
         None => connect.password()?,
     };
     let addresses = args.to.iter().cloned().map(|mut address| {
@@ -227,9 +228,16 @@ impl Switch {
             )));
         }
         let promotion = self.promote().await?;
+        if promotion.fence == Fence::Skipped {
+            return Err(Failure::Refused(format!(
+                "cannot use the primary: {}. {} was promoted without a switch, as in a rehearsal. {UNCHANGED}",
+                one_line(error),
+                self.standby.name
+            )));
+        }
         if !promotion.is_consistent {
             return Err(incomplete(format!(
-                "{} accepts writes, but was promoted with incomplete data; `kvs dump promote` shows the details",
+                "{} accepts writes, but was promoted with inconsistent data; `kvs dump promote` shows the details",
                 self.standby.name
             )));
         }
@@ -275,6 +283,10 @@ impl Switch {
                 "the standby is {} behind; wait until it has caught up, or raise --max-lag",
                 lag(status.lag_ms)
             )
+        } else if let Some(records) = old_records(status.records_ms, status.time_ms) {
+            format!(
+                "the standby's {records}; run `kvs dump now` on the primary, and wait until the standby has that base"
+            )
         } else {
             return None;
         };
@@ -283,11 +295,6 @@ impl Switch {
 
     /// Stops the primary's writes, and waits until the standby has them all. Returns a time that includes them.
     async fn hand_over(&self, primary: &Cluster) -> Result<u64> {
-        // This has no effect on a standby, and fails if the login may not promote it.
-        self.standby.server.resume_primary(false).await.map_err(|error| {
-            let error = one_line(&Failure::from(error));
-            Failure::Refused(format!("cannot promote the standby in --to: {error}. {UNCHANGED}"))
-        })?;
         let stopped = |problem: String| {
             incomplete(format!(
                 "{problem}. The primary refuses writes, and the standby is not promoted. {REPEAT_OR_CANCEL}"
@@ -329,14 +336,15 @@ impl Switch {
         let mut last_error = None;
         let wait = async {
             while let Some(status) = backup_status::read(&self.standby.server).await?.standby
-                && status.time_ms < Some(until_ms)
+                && status.time_ms.min(status.records_ms) < Some(until_ms)
             {
                 last_error = status.error;
                 sleep(POLL_INTERVAL).await;
             }
             Ok::<_, Failure>(())
         };
-        match timeout(self.args.timeout.0, wait).await {
+        let waited = timeout(self.args.timeout.0, wait).await;
+        match waited {
             Ok(reached) => reached.map_err(|error| one_line(&error)),
             Err(_elapsed) => Err(format!(
                 "the standby has not reached {} within --timeout{}",
