@@ -11,9 +11,11 @@ use kvs_frontend::message::one_line;
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::location::{LocalArchive, Location};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::json;
 
+#[cfg(feature = "server")]
+use super::ring::ClusterName;
 use crate::cli::args::{ArchiveArgs, RestoreArgs};
 use crate::cli::target::Target;
 use crate::signals::Signals;
@@ -37,24 +39,6 @@ pub(super) struct Source {
     /// The lines that describe it.
     #[serde(skip)]
     pub(super) text: String,
-}
-
-/// The cluster that a restore writes to.
-#[derive(Deserialize)]
-pub(super) struct TargetCluster {
-    pub(super) cluster_id: String,
-    cluster_name: String,
-}
-
-impl TargetCluster {
-    /// Returns `None` for an embedded store, and if the server doesn't tell. A restore works without it.
-    pub(super) async fn of(target: &Target) -> Option<Self> {
-        if target.connect.is_empty() {
-            return None;
-        }
-        let status = async { target.connect.open_one().await.ok()?.ring_status().await.ok() };
-        serde_json::from_str(&Box::pin(status).await?).ok()
-    }
 }
 
 /// The JSON output of `kvs dump load`.
@@ -139,8 +123,7 @@ async fn prepare(args: &RestoreArgs, target: &Target) -> Result<Prepared> {
         let records =
             summary.records_ms.map(|ms| format!("; {}", records_time(ms))).unwrap_or_default();
         let details = format!("{} rows{taken}{records}", HumanCount(summary.rows));
-        let (cluster, has_users) = (TargetCluster::of(target).await, Some(summary.has_users));
-        return Err(needs_confirmation(args, target, cluster, &details, has_users));
+        return Err(needs_confirmation(args, target, &details, Some(summary.has_users)).await);
     }
     if target.connect.is_empty() {
         // Verify first, so that an invalid file does not leave an empty store behind.
@@ -192,11 +175,19 @@ pub(super) async fn unless_stopped<T>(
     }
 }
 
+/// Returns the cluster that a restore writes to, or `None` for an embedded store and for an unreachable server.
+#[cfg(feature = "server")]
+pub(super) async fn target_cluster(target: &Target) -> Option<ClusterName> {
+    if target.connect.is_empty() {
+        return None;
+    }
+    Box::pin(async { Some(ClusterName::ask(&target.connect.open_one().await.ok()?).await) }).await
+}
+
 /// Says what `--replace` would do. `details` describes the backup, and `has_users` is `None` if it hasn't been read.
-pub(super) fn needs_confirmation(
+pub(super) async fn needs_confirmation(
     args: &RestoreArgs,
     target: &Target,
-    cluster: Option<TargetCluster>,
     details: &str,
     has_users: Option<bool>,
 ) -> Failure {
@@ -208,10 +199,11 @@ pub(super) fn needs_confirmation(
         }
         (None, None) => "all data in all databases".to_owned(),
     };
-    let cluster = cluster.map(|TargetCluster { cluster_id, cluster_name }| {
-        format!(" The target is cluster {} ({cluster_id}).", cluster_name.escape_debug())
-    });
-    let cluster = cluster.unwrap_or_default();
+    #[cfg(feature = "server")]
+    let cluster = target_cluster(target).await.and_then(|cluster| cluster.label());
+    #[cfg(not(feature = "server"))]
+    let cluster = None::<String>;
+    let cluster = cluster.map(|it| format!(" The target is cluster {it}.")).unwrap_or_default();
     let read_only = match target.connect.is_empty() {
         true => "",
         false => {

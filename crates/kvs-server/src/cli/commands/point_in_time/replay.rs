@@ -16,7 +16,7 @@ use crate::cli::args::RestoreArgs;
 use crate::cli::args::point_in_time::{ReplayArgs, UntilArg};
 use crate::cli::commands::backups::{check_destination, report, send, stage};
 use crate::cli::commands::restore::{
-    Prepared, Source, TargetCluster, needs_confirmation, precise, records_note, records_time,
+    Prepared, Source, needs_confirmation, precise, records_note, records_time, target_cluster,
     unless_stopped,
 };
 use crate::cli::target::Target;
@@ -73,18 +73,17 @@ pub(crate) async fn prepare_load(
     };
     let repository =
         super::open(location, &args.archive.s3.options(), keys, reserve).map_err(unchanged)?;
-    let cluster = TargetCluster::of(target).await;
     let selector = Selector {
         cluster: args.cluster.clone(),
         chain: args.chain,
-        target: cluster.as_ref().map(|it| it.cluster_id.clone()),
+        target: target_cluster(target).await.map(|cluster| cluster.id),
     };
     let point = locate(&repository, &selector, until, is_json).await?;
     if args.replace && !args.delete_current_data {
         let records = point.has_old_records.then(|| format!("; {}", records_note(point.base_ms())));
         let (time, records) = (precise(point.time_ms), records.unwrap_or_default());
         let details = format!("{}, as of {time}{records}", describe(&point.span));
-        return Err(needs_confirmation(args, target, cluster, &details, None));
+        return Err(needs_confirmation(args, target, &details, None).await);
     }
     let local = LocalArchive::temporary(location)?.1;
     let replayed = replay(&repository, &point, &local, reserve, is_json).await?;
