@@ -68,6 +68,8 @@ fn an_archive_is_restored_only_with_its_key() {
     for archive in ["plain.zip", "a.zip.age"] {
         assert_contains(&run(&format!("dump verify {archive} {KEY} key")), &["is intact"]);
     }
+    run("dump verify plain.zip --max-age 1h");
+    fails("dump verify plain.zip --max-age 1ms", "exceeds --max-age");
     let bytes = fs::read(path("a.zip.age")).unwrap();
     write(directory.path(), "a.zip.age", &bytes[..bytes.len() - 1]);
     fails("dump verify a.zip.age --backup-key-file key", "truncated or damaged");
@@ -130,6 +132,8 @@ fn a_continuous_backup_is_followed_and_restored_across_a_rotation() {
         &primary.run(&["dump", "list", to, KEY, &keys]),
         &["RESTORABLE FROM", ".zip.age"],
     );
+    assert_contains(&primary.run(&["dump", "verify", to, KEY, &keys]), &["is intact"]);
+    assert_fails(&primary.output(&["dump", "verify", to]), "no key is set");
 
     let copy = Node::started(&["--buckets", "16"]);
     let load = |flags: &[&str]| {

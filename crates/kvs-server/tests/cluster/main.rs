@@ -43,6 +43,7 @@ mod events;
 mod failures;
 mod file_modes;
 mod football;
+mod forks;
 mod history;
 mod idempotency;
 mod import;

@@ -13,9 +13,10 @@ use tempfile::TempDir;
 use crate::node::Node;
 use crate::seaweedfs::SeaweedFs;
 use crate::support::{assert_contains, assert_fails, kvs_command, stdout_of, write};
-use crate::{retry, until_contains, until_true};
+use crate::{continuous_backup, retry, until_contains, until_true};
 
-const RECORDS: &str = "plain records have no log, and are as of the base: 2";
+const RECORDS: &str = "plain records are as of 2";
+const SOURCE: &str = "from: cluster kvs (";
 const REPLACE: &str = "--replace --delete-current-data";
 
 /// A node with a continuous backup.
@@ -113,7 +114,7 @@ fn undo_a_flush(primary: &Primary) {
         "file put replays final replay",
         "file put replays semi replay",
         "file rm replays semi",
-        "put unlogged record",
+        "put plain record",
     ] {
         primary.run(line);
     }
@@ -133,11 +134,14 @@ fn undo_a_flush(primary: &Primary) {
     };
     until_contains("league", || primary.run("feed all prizes"));
     let before = state();
+    // Unlike a span, the status also waits for the record.
+    continuous_backup::wait_until_shipped(node);
     node.redis("FLUSHALL\r\nSET today 1\r\nSET wallet:ann 0");
     primary.wait_until_shipped();
 
     // The operator finds the time.
     assert_contains(&primary.run("dump list BACKUP"), &["RESTORABLE FROM", ".zip"]);
+    assert_contains(&primary.run("dump verify BACKUP --max-age 1h"), &["is intact", "CHAIN"]);
     let flushes = primary.output("dump changes BACKUP");
     let advice = String::from_utf8(flushes.stderr.clone()).unwrap();
     assert_contains(&stdout_of(flushes), &["Z  flushed  all databases\n"]);
@@ -182,14 +186,15 @@ fn undo_a_flush(primary: &Primary) {
     // Everything comes back.
     assert_fails(&primary.output("dump load BACKUP"), "add --until TIME or --until latest");
     let loaded = primary.run(&format!("dump load BACKUP {until} {REPLACE}"));
-    assert_contains(&loaded, &[until.trim_start_matches("--until"), RECORDS]);
+    assert_contains(&loaded, &[until.trim_start_matches("--until"), SOURCE]);
+    assert!(!loaded.contains("as of the base"), "{loaded}");
     assert_eq!(state(), before);
-    assert_eq!(primary.output("get unlogged").status.code(), Some(3));
+    assert_eq!(primary.run("get plain").trim(), "record");
 
     // The restore is shipped too.
     primary.wait_until_shipped();
     let piped = primary.output("dump replay BACKUP -");
-    assert_contains(&String::from_utf8_lossy(&piped.stderr), &[RECORDS]);
+    assert_contains(&String::from_utf8_lossy(&piped.stderr), &[SOURCE]);
     write(scratch, "latest.zip", piped.stdout);
     primary.run(&format!("dump load latest.zip {REPLACE}"));
     assert_eq!(state(), before);
@@ -239,7 +244,10 @@ fn an_unusable_backup_is_refused_by_name_before_anything_changes() {
     let number = base.to_str().unwrap().rsplit('-').nth(1).unwrap().parse::<u64>().unwrap() + 1;
     let segment = log.join(format!("{id}/000001-{number:012}.segment"));
     let intact = fs::read(&segment).unwrap();
-    let foreign = fs::read(files(&other_log.join(other_id)).pop().unwrap()).unwrap();
+    let foreign = files(&other_log.join(other_id))
+        .into_iter()
+        .find(|file| file.extension().is_some_and(|it| it == "segment"));
+    let foreign = fs::read(foreign.unwrap()).unwrap();
     let shipped = format!("BACKUP --until {}", span["until_ms"]);
     for (content, problem) in [
         (Some(&intact[..intact.len() - 1]), "is damaged".to_owned()),

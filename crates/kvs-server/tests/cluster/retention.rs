@@ -5,7 +5,6 @@ use std::path::Path;
 
 use kvs_testkit::Disk;
 use kvs_transfer::location::name::BackupName;
-use kvs_transfer::location::pins::Pin;
 use redis::cmd;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -13,7 +12,7 @@ use tempfile::TempDir;
 use crate::continuous_backup::now_ms;
 use crate::node::Node;
 use crate::scheduled_backups::{next_backup, schedule, wait_for};
-use crate::support::write;
+use crate::support::{assert_contains, write};
 use crate::until_true;
 
 /// Starts a node that takes only its first backup, and returns it with that backup.
@@ -42,11 +41,8 @@ fn a_flush_pins_the_last_archive_that_has_the_data() {
     until_true("a later archive remains", || !later.exists());
     assert!(pinned.exists());
 
-    for file in fs::read_dir(to).unwrap().map(Result::unwrap) {
-        if Pin::parse(file.file_name().to_str().unwrap()).is_some() {
-            fs::remove_file(file.path()).unwrap();
-        }
-    }
+    assert_contains(&node.run(&["dump", "list", to]), &["(automatic)"]);
+    node.run(&["dump", "unpin", pinned.to_str().unwrap()]);
     wait_for(&node, |status| status["pinned"].is_null());
     until_true("the unpinned archive remains", || !pinned.exists());
 }
