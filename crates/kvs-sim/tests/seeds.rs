@@ -552,6 +552,11 @@ fn shipping_without_held_entries_is_detected() {
     assert_fails_without(Rule::HeldEntries, "the backup has no gap");
 }
 
+#[test]
+fn shipping_without_dirty_keys_is_detected() {
+    assert_fails_without(Rule::DirtyKeys, "the latest replay equals the ring: record");
+}
+
 fn survive_bad_disk(scenario: Scenario) -> Run {
     let run = run(scenario);
     assert!(run.violations.is_empty(), "{:?}: {}", run.scenario, report(&run));

@@ -102,6 +102,17 @@ impl Contents {
             found.0.iter().filter(|(name, it)| !self.0.contains_key(*name) && !has_expired(it));
         changed.chain(added.map(|(name, _)| format!("{name} was not saved"))).collect()
     }
+
+    /// Describes the records that expire at another time in `found`. They are copied with their remaining TTL, so it isn't exact.
+    pub(crate) fn moved_expiries(&self, found: &Self) -> Vec<String> {
+        let records = self.0.iter().filter(|(name, _)| name.starts_with("record "));
+        let moved = records.filter_map(|(name, saved)| {
+            let (saved_ms, found_ms) = (saved.expires_at_ms?, found.0.get(name)?.expires_at_ms?);
+            (saved_ms.abs_diff(found_ms) > SKEW_MAX_MS)
+                .then(|| format!("{name} expires at {found_ms} instead of {saved_ms}"))
+        });
+        moved.collect()
+    }
 }
 
 /// Reads the name and the contents of each file in the directory with the stored name `directory`.

@@ -81,6 +81,8 @@ pub enum Rule {
     LostHeads,
     /// While the ring ships its logs, a node writes only once its time is confirmed.
     ConfirmedStamps,
+    /// A record that changes while its bucket is being copied for the backup stays dirty.
+    DirtyKeys,
 }
 
 impl Rule {
@@ -96,6 +98,7 @@ impl Rule {
             Self::HeldEntries => Some(Safeguard::HeldEntries),
             Self::LostHeads => Some(Safeguard::LostHeads),
             Self::ConfirmedStamps => Some(Safeguard::ConfirmedStamps),
+            Self::DirtyKeys => Some(Safeguard::DirtyKeys),
             _ => None,
         }
     }

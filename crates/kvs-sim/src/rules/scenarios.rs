@@ -120,6 +120,10 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             let shipping = Some(Shipping { outage_ms: (0, calm.lasts_ms), ..Shipping::default() });
             Scenario { clients: 1, short_logs: true, shipping, ..calm }
         }
+        // No later write makes up for a lost copy.
+        Rule::DirtyKeys => {
+            Scenario { clients: 6, once: true, shipping: Some(Shipping::default()), ..calm }
+        }
         Rule::LimitsAbort => with_workload("redis-limits", &[]),
         Rule::LostWatches => with_workload("rescoring", &[]),
         // From level 5 on, the state of the database refuses such a closing too.

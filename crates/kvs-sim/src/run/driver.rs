@@ -1,5 +1,6 @@
 //! Advances simulated time, and waits for the cluster.
 
+use std::fmt::Debug;
 use std::time::Duration;
 
 use turmoil::Sim;
@@ -73,6 +74,11 @@ impl Driver<'_> {
         let mut nodes = Vec::from_iter(self.world.reports().into_keys());
         nodes.sort_by_cached_key(|_| self.draw.number());
         nodes
+    }
+
+    /// Reports what was `found` as a violation of `check`, unless that `holds`.
+    pub(super) fn require(&mut self, check: &'static str, holds: bool, found: impl Debug) {
+        self.violations.extend((!holds).then(|| Violation::new(check, None, format!("{found:?}"))));
     }
 
     /// Runs `probe` to its end. A failure violates `check`.

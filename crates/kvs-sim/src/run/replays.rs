@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvs::ReserveGuard;
-use kvs::archive::shipping::{Replayed, Selector, ShippingError, Until};
+use kvs::archive::shipping::{Replayed, Report, Selector, ShippingError, ShippingStatus, Until};
 use kvs_core::env::{Clock, Pause};
 use kvs_rng::layout::Quorum;
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use crate::check::Violation;
 use crate::operations::Operation;
 use crate::probes::{Probe, Probed, with_retries};
 use crate::scenario::{Fault, Scenario};
-use crate::shipping::{Journal, Progress, View, check_invariants};
+use crate::shipping::{Journal, Progress, Times, View, check_invariants};
 use crate::world::World;
 
 /// The timeout for the backup or the standby to catch up, which may need a new base.
@@ -58,26 +58,60 @@ impl Driver<'_> {
         })
     }
 
-    /// Compares the idle ring with a replay of each of `views` to the latest time, and looks for gaps.
-    pub(super) fn check_latest_replays(&mut self, views: &[View]) -> Result<(), Violation> {
-        let Some(shipping) = self.world.scenario.shipping else { return Ok(()) };
-        let (expected, backup) = (self.contents()?, self.world.shipping.clone());
-        let now_ms = backup.journal.latest_ms(&self.world);
+    /// Waits until the backup has all acknowledged writes, and neither a base nor retention is due.
+    pub(super) fn until_shipped(&mut self) -> Result<(), Violation> {
+        let now_ms = self.world.shipping.journal.latest_ms(&self.world);
         self.until_backup("shipping catches up", |it| {
-            it.shipper.from_ms.is_some() && it.shipper.until_ms >= now_ms && !it.needs_pruning
-        })?;
-        for view in views {
-            let found = self.replay(*view, Until::Latest)?.0.contents()?;
-            let is_logged = |name: &str| !name.starts_with("record ");
-            self.compare("the latest replay equals the ring", &expected, &found, is_logged);
+            let ShippingStatus { from_ms, until_ms, records_ms, .. } = it.shipper;
+            from_ms.is_some() && until_ms.min(records_ms) >= now_ms && !it.needs_pruning
+        })
+    }
+
+    /// Compares the idle ring with a replay of each of `views` to the latest time.
+    pub(super) fn check_latest_replays(&mut self, views: &[View]) -> Result<(), Violation> {
+        if self.world.scenario.shipping.is_none() {
+            return Ok(());
         }
-        let repository = backup.store.view(View::Unpruned);
+        let expected = self.contents()?;
+        self.until_shipped()?;
+        views.iter().try_for_each(|view| self.check_latest_replay(*view, &expected))
+    }
+
+    pub(super) fn check_latest_replay(
+        &mut self,
+        view: View,
+        expected: &Snapshot,
+    ) -> Result<(), Violation> {
+        let (mut replay, Replayed { time_ms, records_ms, .. }) =
+            self.replay(view, Until::Latest)?;
+        // The log has no records to add to a base from before an upgrade.
+        let has_old_records = view != View::Current
+            && self.world.scenario.operations.contains(&Operation::Upgrade)
+            && records_ms < time_ms;
+        self.compare("the latest replay equals the ring", expected, &replay.contents()?, |name| {
+            !(has_old_records && name.starts_with("record "))
+        });
+        Ok(())
+    }
+
+    /// Checks that the backup is intact, and has no gap unless the scenario forces one.
+    pub(super) fn check_chains(&mut self) -> Result<(), Violation> {
+        let Some(shipping) = self.world.scenario.shipping else { return Ok(()) };
+        let repository = self.world.shipping.store.view(View::Unpruned);
         let spans = read_backup(async { Ok(repository.survey(None).await?.spans) })?;
         if spans.len() > 1 && !shipping.forces_gap {
-            let what = format!("{:?} between {spans:?}", backup.progress().gaps);
+            let what = format!("{:?} between {spans:?}", self.world.shipping.progress().gaps);
             self.violations.push(Violation::new("the backup has no gap", None, what));
         }
+        let problems = self.verify()?.problems;
+        self.require("the backup is intact", problems.is_empty(), &problems);
         Ok(())
+    }
+
+    /// Reads and checks all objects that the store has now.
+    pub(super) fn verify(&self) -> Result<Report, Violation> {
+        let repository = self.world.shipping.store.view(View::Current);
+        read_backup(async { Ok(repository.verify(None, &mut drop).await?) })
     }
 
     /// Checks the replays to some times at which the clients worked.
@@ -99,13 +133,22 @@ impl Driver<'_> {
         // At the time of a base, the archive must have nothing that is stamped later.
         times.extend(self.world.shipping.progress().shipper.base_ms);
         for time_ms in times {
-            if self.is_inside_restore(time_ms)? {
-                continue;
+            if !self.is_inside_restore(time_ms)? {
+                self.check_earlier_replay(View::Unpruned, time_ms)?;
             }
-            let (mut replay, _) = self.replay(View::Unpruned, Until::Time(time_ms))?;
-            replay.probe(self.point_in_time_probe(time_ms)?, "a replay is one point in time")?;
-            self.violations.extend(replay.into_violations());
         }
+        Ok(())
+    }
+
+    pub(super) fn check_earlier_replay(
+        &mut self,
+        view: View,
+        time_ms: u64,
+    ) -> Result<(), Violation> {
+        let (mut replay, Replayed { records_ms, .. }) = self.replay(view, Until::Time(time_ms))?;
+        let probe = self.point_in_time_probe(Times { time_ms, records_ms })?;
+        replay.probe(probe, "a replay is one point in time")?;
+        self.violations.extend(replay.into_violations());
         Ok(())
     }
 
@@ -114,45 +157,50 @@ impl Driver<'_> {
         if !self.world.scenario.operations.contains(&Operation::Restore) {
             return Ok(false);
         }
-        read_backup(async {
-            let (repository, archive) =
-                (self.world.shipping.store.view(View::Unpruned), Archive::new()?);
-            let (point, path) = (
-                repository.locate(&Selector::default(), Until::Time(time_ms)).await?,
-                archive.path(),
-            );
-            let replayed =
-                repository.replay(&point, &path, ReserveGuard::default(), &mut drop).await;
-            Ok(matches!(replayed, Err(ShippingError::OutsideSpan { .. })))
-        })
+        let replayed = self.replay_archive(View::Unpruned, Until::Time(time_ms))?;
+        Ok(matches!(replayed, Err(ShippingError::OutsideSpan { .. })))
     }
 
-    /// Returns a probe for another ring, which must hold this ring's data as of `time_ms`.
-    pub(super) fn point_in_time_probe(&self, time_ms: u64) -> Result<Probe, Violation> {
+    /// Returns a probe for another ring, which must hold this ring's data as of `times`.
+    pub(super) fn point_in_time_probe(&self, times: Times) -> Result<Probe, Violation> {
         let stamps = read_backup(Journal::stamps(&self.world.shipping.store.view(View::Unpruned)))?;
         let (journal, home) = (self.world.shipping.journal.clone(), self.world.scenario.home());
         let probe = Probe::new(move |_, kvs| {
             let (journal, stamps) = (journal.clone(), stamps.clone());
             async move {
-                let checked = journal.check(&kvs.database(home), time_ms, &stamps).await;
+                let checked = journal.check(&kvs.database(home), times, &stamps).await;
                 let checked = checked.and(check_invariants(&kvs, home).await);
-                Ok(checked.map_err(|error| format!("at {time_ms}, {error}"))?)
+                Ok(checked.map_err(|error| format!("at {}, {error}", times.time_ms))?)
             }
         });
         Ok(probe.at(0))
     }
 
+    /// Writes a replay to an archive, or returns why that is impossible.
+    pub(super) fn replay_archive(
+        &self,
+        view: View,
+        until: Until,
+    ) -> Result<Result<(Archive, Replayed), ShippingError>, Violation> {
+        read_backup(async {
+            let (repository, archive) = (self.world.shipping.store.view(view), Archive::new()?);
+            let path = archive.path();
+            let replayed = match repository.locate(&Selector::default(), until).await {
+                Ok(point) => {
+                    repository.replay(&point, &path, ReserveGuard::default(), &mut drop).await
+                }
+                Err(error) => Err(error),
+            };
+            tracing::info!(?view, ?replayed, "replayed");
+            Ok(replayed.map(|report| (archive, report)))
+        })
+    }
+
     /// Loads a replay into a new ring of one node, whose clock starts at the replayed time.
     pub(super) fn replay(&self, view: View, until: Until) -> Result<(Self, Replayed), Violation> {
-        let (archive, point) = read_backup(async {
-            let (repository, archive) = (self.world.shipping.store.view(view), Archive::new()?);
-            let (point, path) =
-                (repository.locate(&Selector::default(), until).await?, archive.path());
-            let report =
-                repository.replay(&point, &path, ReserveGuard::default(), &mut drop).await?;
-            tracing::info!(?view, ?report, "replayed");
-            Ok((archive, report))
-        })?;
+        let replayed = self.replay_archive(view, until)?;
+        let (archive, point) =
+            replayed.map_err(|it| Violation::new(REPLAYS, None, it.to_string()))?;
         self.world.shipping.progress().replays += 1;
         let quorum = Quorum { n: 1, w: 1, r: 1 };
         let mut ring = Self::new(World::new(Scenario { nodes: 1, quorum, ..Scenario::calm(0) }));
@@ -204,7 +252,8 @@ impl Driver<'_> {
         is_selected: impl Fn(&str) -> bool,
     ) {
         let (expected, found) = (expected.filter(&is_selected), found.filter(&is_selected));
-        let differences = expected.differences(&found, *expected_ms.max(found_ms));
+        let mut differences = expected.differences(&found, *expected_ms.max(found_ms));
+        differences.extend(expected.moved_expiries(&found));
         self.violations.extend(differences.into_iter().map(|it| Violation::new(check, None, it)));
     }
 }

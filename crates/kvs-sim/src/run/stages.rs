@@ -47,7 +47,7 @@ impl Driver<'_> {
         }
         let observed = Observed::of(&self.world);
         self.world.enter(Phase::Drilling);
-        self.check_latest_replays(&[View::Current, View::OldestBase])?;
+        self.check_latest_replays(&[View::Current, View::OldestBase, View::FirstBase])?;
         self.check_earlier_replays()?;
         if self.world.scenario.drill.is_some() {
             if !self.world.scenario.home().is_zero() {
@@ -56,6 +56,7 @@ impl Driver<'_> {
             self.drill()?;
             self.check_latest_replays(&[View::Current])?;
         }
+        self.check_chains()?;
         self.check_standby()?;
         Ok(observed)
     }

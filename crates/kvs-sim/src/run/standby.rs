@@ -9,7 +9,7 @@ use crate::check::Violation;
 use crate::operations::finish_on_standby;
 use crate::probes::Probe;
 use crate::scenario::Fault;
-use crate::shipping::{REFUSED_KEY, View};
+use crate::shipping::{REFUSED_KEY, Times, View};
 use crate::world::{Phase, World};
 
 const CHECK: &str = "a promoted standby equals the replay of its time";
@@ -56,7 +56,9 @@ impl Driver<'_> {
         let backup = self.world.shipping.clone();
         let is_early = self.world.scenario.shipping.is_some_and(|it| it.promotes_at_ms.is_some());
         let shipped_ms = backup.progress().shipper.until_ms.filter(|_| !is_early);
-        standby.until_backup("the standby catches up", |it| it.standby.time_ms >= shipped_ms)?;
+        standby.until_backup("the standby catches up", |it| {
+            it.standby.time_ms.min(it.standby.records_ms) >= shipped_ms
+        })?;
         backup.progress().wants_promotion = true;
         standby.until_backup("a promotion finishes", |it| it.promotion.is_some())?;
         standby.until_healthy()?;
@@ -69,31 +71,29 @@ impl Driver<'_> {
             let what = format!("it has accepted {accepted}");
             self.violations.push(Violation::new("a standby refuses writes", None, what));
         }
+        let Some(Promotion { time_ms, records_ms, is_consistent, .. }) = promotion else {
+            return Ok(());
+        };
+        if is_early {
+            let times = Times { time_ms, records_ms: records_ms.unwrap_or(0) };
+            standby.probe(self.point_in_time_probe(times)?, CHECK)?;
+        }
         // If such a promotion claims to be consistent, its replay fails below.
-        if let Some(Promotion { time_ms, is_consistent: false, .. }) = promotion
-            && is_early
-            && self.is_inside_restore(time_ms)?
-        {
-            standby.probe(self.point_in_time_probe(time_ms)?, CHECK)?;
+        if !is_consistent && is_early && self.is_inside_restore(time_ms)? {
             self.violations.extend(standby.into_violations());
             return Ok(());
         }
-        let Some(Promotion { time_ms, records_ms, .. }) =
-            promotion.clone().filter(|it| it.is_consistent && Some(it.time_ms) >= shipped_ms)
-        else {
+        if !is_consistent || Some(time_ms) < shipped_ms {
             return Err(Violation::new(CHECK, None, format!("{promotion:?} after {shipped_ms:?}")));
-        };
-        if is_early {
-            standby.probe(self.point_in_time_probe(time_ms)?, CHECK)?;
         }
-        let (mut replay, point) = self.replay(View::Unpruned, Until::Time(time_ms))?;
-        let has_same_base = records_ms == Some(point.records_ms);
+        let (mut replay, _) = self.replay(View::Unpruned, Until::Time(time_ms))?;
         let (expected, found) = (replay.contents()?, standby.contents()?);
         self.compare(CHECK, &expected, &found, |name| {
             // Each ring has closed the overdue periods, and delivered the pending closings, at its own time.
             let has_timers = name.starts_with("board ") || name.ends_with("closings");
-            let is_record = name.starts_with("record ");
-            !(name.contains(REFUSED_KEY) || is_early && has_timers || is_record && !has_same_base)
+            // Under load, a base has records that the log doesn't have yet. The probe has checked them.
+            let depends_on_base = name.starts_with("record ");
+            !(name.contains(REFUSED_KEY) || is_early && (has_timers || depends_on_base))
         });
         if !self.world.scenario.home().is_zero() {
             let finish = Probe::in_context(finish_on_standby);

@@ -1,24 +1,29 @@
 //! Writes whose times and order are known, to check which of them a replay has.
 //!
-//! One client on each node creates one key after another, so consecutive writes go to different buckets and owners.
+//! One client on each node creates one key after another, so consecutive writes go to different buckets and owners. Another
+//! overwrites a few [records](super::records).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::TryStreamExt;
+use futures_util::future::join;
 use kvs::Kvs;
 use kvs::archive::shipping::{Change, ChangeFilter, Repository, Selector};
 use kvs_core::Outcome;
 use kvs_core::env::Clock;
 use kvs_rng::node::Node;
 use parking_lot::Mutex;
+use tokio::sync::{RwLock, RwLockReadGuard};
 
+use super::records::RecordWrites;
 use crate::clock::SKEW_MAX_MS;
 use crate::probes::Probed;
 use crate::workloads::Context;
-use crate::world::{Phase, World};
+use crate::world::World;
 
 const PREFIX: &str = "journal/";
 /// The longest pause between two writes, in milliseconds. Half of the writes have none.
@@ -36,6 +41,18 @@ pub(crate) struct Journal {
     writes: Arc<Mutex<BTreeMap<u64, Write>>>,
     /// Each node's view of the ring's time.
     clocks: Arc<Mutex<BTreeMap<usize, Arc<dyn Clock>>>>,
+    pub(super) records: Arc<Mutex<RecordWrites>>,
+    /// Whether the clients write after the faults too.
+    is_resumed: Arc<AtomicBool>,
+    /// Each call in progress holds it for reading.
+    calls: Arc<RwLock<()>>,
+}
+
+/// The times that a replay or a promotion reports.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Times {
+    pub(crate) time_ms: u64,
+    pub(crate) records_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -61,16 +78,27 @@ fn id_of(key: &[u8]) -> Option<u64> {
 }
 
 impl Journal {
-    /// Runs one node's client until the faults end.
+    /// Runs one node's clients. Never returns.
     pub(super) async fn write(&self, context: &Context, node: &Node) {
         self.clocks.lock().insert(context.node, node.env().clock.clone());
-        while context.world.phase() == Phase::Forming {
-            context.pause(PAUSE_MS_MAX).await;
-        }
+        join(self.write_entities(context, node), self.write_records(context, node)).await;
+    }
+
+    /// Returns a guard for a call, unless the clients are to stay idle.
+    pub(super) async fn begin_call(&self, context: &Context) -> Option<RwLockReadGuard<'_, ()>> {
+        let call = self.calls.read().await;
+        (context.is_working() || self.is_resumed.load(Ordering::SeqCst)).then_some(call)
+    }
+
+    async fn write_entities(&self, context: &Context, node: &Node) {
         let mut follows = None;
-        while context.is_working() {
-            let begun_ms = self.earliest_ms(&context.world, node);
-            let is_confirmed = self.clocks.lock().values().all(|clock| clock.is_confirmed());
+        loop {
+            let Some(call) = self.begin_call(context).await else {
+                context.pause(PAUSE_MS_MAX).await;
+                continue;
+            };
+            let (begun_ms, is_confirmed) =
+                (self.earliest_ms(&context.world, node), self.is_confirmed());
             let id = context.world.next_id();
             let write = Write { follows, begun_ms, is_confirmed, acknowledged_ms: None };
             self.writes.lock().insert(id, write);
@@ -83,10 +111,16 @@ impl Journal {
                 Err(Outcome::NotApplied) => write.begun_ms = None,
                 Err(Outcome::Unknown) => {}
             });
+            drop(call);
             if context.draw.chance(50) {
                 context.pause(PAUSE_MS_MAX).await;
             }
         }
+    }
+
+    /// Returns whether all nodes know the ring's time.
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.clocks.lock().values().all(|clock| clock.is_confirmed())
     }
 
     /// Adjusts the start of the pending writes after all system clocks were set back. The clock of a node that doesn't know the
@@ -104,7 +138,7 @@ impl Journal {
 
     /// Returns the earliest stamp that a write can get from now on. A starting node's slow clock is no excuse: the node has to take
     /// its time from a confirmed member, or from a majority of the system clocks.
-    fn earliest_ms(&self, world: &World, node: &Node) -> Option<u64> {
+    pub(super) fn earliest_ms(&self, world: &World, node: &Node) -> Option<u64> {
         let since_ms = world.time.ms().saturating_sub(READING_AGE_MS_MAX);
         let mut system =
             Vec::from_iter(world.machines.iter().map(|it| *it.clock.shown(since_ms).start()));
@@ -156,13 +190,18 @@ impl Journal {
         self.writes.lock().iter().filter_map(suspect).collect()
     }
 
-    /// Checks a store that was replayed to `time_ms`.
+    /// Checks a store that was replayed to `times`.
     pub(crate) async fn check(
         &self,
         kvs: &Kvs,
-        time_ms: u64,
+        times: Times,
         stamps: &BTreeMap<u64, u64>,
     ) -> Probed {
+        self.check_entities(kvs, times.time_ms, stamps).await?;
+        self.check_records(kvs, times).await
+    }
+
+    async fn check_entities(&self, kvs: &Kvs, time_ms: u64, stamps: &BTreeMap<u64, u64>) -> Probed {
         let names: Vec<_> = kvs.names(PREFIX).try_collect().await?;
         let found = BTreeSet::from_iter(names.iter().filter_map(|it| id_of(&it.name)));
         for (id, write) in self.writes.lock().iter() {

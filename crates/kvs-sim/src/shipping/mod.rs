@@ -3,14 +3,15 @@
 //! In a scenario [with shipping](crate::Scenario::with_shipping), every node runs a real shipper on one simulated object
 //! store. The standby is a second simulated ring with its own faults, and each replay is loaded into a third ring of one node.
 //!
-//! - A replay to the latest time equals the ring's entities and files, from the oldest base and from the newest.
-//! - A replay to an earlier time is a state that a crash could have left.
+//! - A replay to the latest time equals the ring, from the first base, from the oldest that is kept, and from the newest.
+//! - A replay to an earlier time is a state that a crash could have left. Its records are no older than it reports.
 //! - The backup has no gap unless the scenario forces one, and then it recovers.
 //! - The standby refuses writes. After its promotion, it equals the replay of the time that it reports.
 
 mod invariants;
 mod journal;
 mod primary;
+mod records;
 mod standby;
 mod storage;
 
@@ -25,7 +26,7 @@ use crate::scenario::Shipping;
 use crate::workloads::Context;
 
 pub(crate) use invariants::check_invariants;
-pub(crate) use journal::Journal;
+pub(crate) use journal::{Journal, Times};
 pub(crate) use standby::REFUSED_KEY;
 pub(crate) use storage::{ObjectStore, View};
 

@@ -61,6 +61,8 @@ pub(crate) enum View {
     OldestBase,
     /// All that were ever stored.
     Unpruned,
+    /// The same, with only the first base of each chain, so that a replay needs every segment.
+    FirstBase,
 }
 
 impl ObjectStore {
@@ -83,12 +85,13 @@ impl ObjectStore {
     pub(crate) fn view(&self, view: View) -> Repository {
         let (state, mut chains) = (self.0.lock(), BTreeSet::new());
         let mut objects = state.objects.clone();
-        match view {
-            View::Current => {}
-            View::OldestBase => objects.retain(|name, _| {
+        if matches!(view, View::Unpruned | View::FirstBase) {
+            objects.extend(state.deleted.clone());
+        }
+        if matches!(view, View::OldestBase | View::FirstBase) {
+            objects.retain(|name, _| {
                 !name.ends_with(".base") || chains.insert(name.split('-').nth(1).map(String::from))
-            }),
-            View::Unpruned => objects.extend(state.deleted.clone()),
+            });
         }
         let store = Self(Arc::new(Mutex::new(State { objects, ..State::default() })));
         Repository::new(Arc::new(Connection { store, link: None }))
