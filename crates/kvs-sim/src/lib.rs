@@ -60,6 +60,8 @@
 //! cargo xtask sim --workload NAME     run this workload with every seed
 //! cargo xtask sim --during-any        run all workloads during long operations
 //! cargo xtask sim --shipping          add a continuous backup and a standby
+//! cargo xtask sim --shipping --incident clone
+//!                                     also run a copy of the primary
 //! cargo xtask sim --http              add the HTTP workload to every seed
 //! cargo xtask sim --bad-disk          give one node a bad disk in every seed
 //! cargo xtask sim --without RULE      expect a violation

@@ -11,7 +11,7 @@ use kvs_core::env::{Clock, SystemClock};
 use kvs_sim::operations::Operation;
 use kvs_sim::random::Draw;
 use kvs_sim::rules::Rule;
-use kvs_sim::scenario::{Fault, NODES, Shipping};
+use kvs_sim::scenario::{Fault, Incident, NODES, Shipping};
 use kvs_sim::shipping::Progress;
 use kvs_sim::{Run, Scenario, run, workloads};
 
@@ -43,6 +43,12 @@ struct Cli {
     /// Add a continuous backup and a standby, and check replays. With --during-any, some seeds do that anyway.
     #[arg(long, conflicts_with = "without")]
     shipping: bool,
+    /// Replace the drill with this incident of the continuous backup. By default, half of the seeds with --shipping have one.
+    #[arg(long, requires = "shipping", value_name = "INCIDENT")]
+    incident: Option<Incident>,
+    /// Let the standby only read the backup. By default, some seeds with --shipping do.
+    #[arg(long, requires = "shipping", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    read_only_standby: Option<bool>,
     /// Give one node a disk that flips bits, loses synced writes, fails reads or hangs. By default, some seeds do.
     #[arg(long, conflicts_with = "without", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     bad_disk: Option<bool>,
@@ -116,7 +122,11 @@ fn main() -> ExitCode {
             scenario = scenario.with_http();
         }
         if cli.ships(seed) {
-            scenario = scenario.with_shipping();
+            let incident = cli.incident.unwrap_or(Incident::of_seed(seed));
+            scenario = scenario.with_shipping().with_incident(incident);
+            if cli.read_only_standby.unwrap_or(Shipping::draws_read_only_standby(seed)) {
+                scenario = scenario.with_read_only_standby();
+            }
         }
         if cli.has_bad_disk(seed) {
             scenario = scenario.with_bad_disk();
@@ -225,11 +235,15 @@ fn print_violations(run: &Run, cli: &Cli) {
         .flat_map(|it| [" --during ".to_owned(), it.get_name().to_owned()])
         .collect();
     let shipping = if cli.ships(seed) { " --shipping" } else { "" };
+    let incident = cli.incident.and_then(|incident| incident.to_possible_value());
+    let incident = incident.map_or(String::new(), |it| format!(" --incident {}", it.get_name()));
+    let read_only =
+        cli.read_only_standby.map_or(String::new(), |it| format!(" --read-only-standby={it}"));
     let short = if cli.short { " --short" } else { "" };
     let http = cli.http.map_or(String::new(), |it| format!(" --http={it}"));
     let bad_disk = cli.bad_disk.map_or(String::new(), |it| format!(" --bad-disk={it}"));
     println!(
-        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{bad_disk}{http}{short} --verbose"
+        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{incident}{read_only}{bad_disk}{http}{short} --verbose"
     );
 }
 

@@ -94,6 +94,25 @@ impl Machine {
         self.wiped.store(true, Ordering::SeqCst);
     }
 
+    /// Returns this new machine with a copy of what `original` has stored, and with its clock.
+    fn copy_of(self, original: &Self) -> Self {
+        let flag = |it: &AtomicBool| Arc::new(AtomicBool::new(it.load(Ordering::SeqCst)));
+        let number = |it: &AtomicU64| Arc::new(AtomicU64::new(it.load(Ordering::SeqCst)));
+        self.disk.copy_from(&original.disk);
+        Self {
+            disk: self.disk.with_clock(original.clock.clone()),
+            clock: original.clock.clone(),
+            boots: number(&original.boots),
+            wiped: flag(&original.wiped),
+            renamed: number(&original.renamed),
+            is_there: flag(&original.is_there),
+            has_left: flag(&original.has_left),
+            reached_ms: number(&original.reached_ms),
+            starts: number(&original.starts),
+            ..self
+        }
+    }
+
     /// Returns the name that node `index` uses at its next start.
     pub fn node_name(&self, index: usize) -> String {
         format!("node {index} name {}", self.renamed.load(Ordering::SeqCst))
@@ -231,6 +250,19 @@ impl World {
         }
     }
 
+    /// Returns another ring with a copy of this one's disks as they are now. It shares the time and the backup's storage.
+    pub(crate) fn copy(&self) -> Self {
+        let mut copy = Self::new(self.scenario.copy());
+        let pairs = copy.machines.iter().zip(self.machines.iter());
+        let machines = pairs.map(|(new, original)| new.clone().copy_of(original)).collect();
+        copy.machines = Arc::new(machines);
+        copy.time = self.time.clone();
+        copy.shipping.store = self.shipping.store.clone();
+        copy.operations = Operations::new(&[]);
+        copy.enter(Phase::Drilling);
+        copy
+    }
+
     /// Returns the current phase.
     pub fn phase(&self) -> Phase {
         self.shared.lock().phase
@@ -325,6 +357,11 @@ impl World {
         };
         let members = self.machines.iter().filter(is_member).count();
         Some(self.reports()).filter(|reports| reports.len() == members)
+    }
+
+    /// Returns whether all members are running and [well](Report::is_well).
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.all_reports().is_some_and(|all| all.values().all(Report::is_well)) && self.have_left()
     }
 
     /// Returns whether every late node has joined or is gone again.

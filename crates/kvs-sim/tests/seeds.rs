@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use clap::ValueEnum;
+use kvs::archive::shipping::Fence;
 use kvs_core::RowKind;
 use kvs_rng::layout::Quorum;
 use kvs_rng::replica::Condition;
 use kvs_sim::disk::{DiskFault, Hang, ReadError};
 use kvs_sim::rules::Rule;
-use kvs_sim::scenario::{Drill, Fault, Shipping};
+use kvs_sim::scenario::{Drill, Fault, Incident, Shipping};
 use kvs_sim::{Run, Scenario, run};
 
 fn report(run: &Run) -> String {
@@ -465,7 +466,15 @@ in_parts!(each_rule_is_needed, Rule, Rule::value_variants().iter().copied(), |ru
 /// Runs a scenario with log shipping, and asserts that it was correct and that the standby has refused writes.
 fn ship_correctly(scenario: Scenario) -> Run {
     let run = run(scenario);
-    assert!(run.violations.is_empty(), "{} --shipping", report(&run));
+    let Shipping { incident, has_read_only_standby, .. } =
+        run.scenario.shipping.unwrap_or_default();
+    let incident = incident.to_possible_value().unwrap_or_default();
+    assert!(
+        run.violations.is_empty(),
+        "{} --shipping --incident {} --read-only-standby={has_read_only_standby}",
+        report(&run),
+        incident.get_name()
+    );
     assert!(run.world.shipping.progress().refused_writes > 0);
     run
 }
@@ -536,6 +545,52 @@ in_parts!(shipping_is_correct_under_faults, u64, 1..=8, |seeds| {
         ship_correctly(Scenario::new(seed, Some(3)).with_shipping());
     }
 });
+
+/// Returns a scenario that has no faults before its incident.
+fn with_incident(incident: Incident) -> Scenario {
+    let shipping = Some(Shipping { has_standby: true, incident, ..Shipping::default() });
+    Scenario { clients: 0, shipping, ..Scenario::calm(1) }
+}
+
+fn fence_after(scenario: Scenario) -> Option<Fence> {
+    ship_correctly(scenario).world.shipping.progress().promotion.as_ref().map(|it| it.fence)
+}
+
+#[test]
+fn lost_bases_are_noticed_and_replaced() {
+    let run = ship_correctly(with_incident(Incident::LostBases));
+    assert!(!run.world.shipping.progress().gaps.is_empty());
+}
+
+#[test]
+fn a_clone_forks_the_backup_until_an_operator_resolves_it() {
+    let run = ship_correctly(with_incident(Incident::Clone));
+    assert!(!run.world.shipping.progress().forks.is_empty());
+}
+
+#[test]
+fn a_switch_loses_no_write() {
+    assert!(fence_after(with_incident(Incident::Switch)).is_some_and(|it| it != Fence::Skipped));
+}
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_read_only_standby_is_promoted_without_stopping_its_primary() {
+    let scenario = with_incident(Incident::Failover).with_read_only_standby();
+    assert_eq!(fence_after(scenario), Some(Fence::Pending));
+}
+
+in_parts!(
+    incidents_of_a_backup_are_survived,
+    Incident,
+    [Incident::LostSegment, Incident::Rollback, Incident::Failover, Incident::Rehearsal]
+        .into_iter(),
+    |incidents| {
+        for incident in incidents {
+            ship_correctly(with_incident(incident));
+        }
+    }
+);
 
 #[test]
 fn shipping_without_causal_stamps_is_detected() {

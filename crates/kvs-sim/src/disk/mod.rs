@@ -157,6 +157,12 @@ impl SimDisk {
         self.mints.orphan();
     }
 
+    /// Replaces the directory with that of `other`.
+    pub(crate) fn copy_from(&self, other: &Self) {
+        let directory = other.state.lock().directory.clone();
+        self.state.lock().directory = directory;
+    }
+
     /// Freezes a row, after setting it to `value` if one is given.
     pub(crate) fn fix(&self, key: Vec<u8>, value: Option<Vec<u8>>) {
         let mut state = self.state.lock();

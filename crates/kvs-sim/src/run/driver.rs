@@ -12,7 +12,7 @@ use crate::net::address_of;
 use crate::probes::Probe;
 use crate::random::Draw;
 use crate::scenario::LATENCY_MS;
-use crate::world::{Report, World};
+use crate::world::World;
 
 /// The resolution of simulated time.
 const TICK: Duration = Duration::from_millis(4);
@@ -36,6 +36,8 @@ pub(super) struct Driver<'a> {
     pub(super) violations: Vec<Violation>,
     /// The ring that follows this one's backup.
     pub(super) standby: Option<Box<StandbyRing<'a>>>,
+    /// The machines of a [copy](World::copy) of this ring, while it runs.
+    pub(super) copy: Option<Sim<'a>>,
     synced_ms: u64,
 }
 
@@ -61,7 +63,7 @@ impl Driver<'_> {
         let (down, frozen, violations) =
             (vec![false; world.scenario.nodes], Vec::new(), Vec::new());
         let standby = StandbyRing::of(&world);
-        Self { sim, world, draw, down, frozen, violations, standby, synced_ms: 0 }
+        Self { sim, world, draw, down, frozen, violations, standby, copy: None, synced_ms: 0 }
     }
 
     /// Stops all nodes, and returns the violations so far.
@@ -83,25 +85,40 @@ impl Driver<'_> {
 
     /// Runs `probe` to its end. A failure violates `check`.
     pub(super) fn probe(&mut self, probe: Probe, check: &'static str) -> Result<(), Violation> {
-        let failure = self.failure_of(probe)?;
+        self.probe_in(&self.world.clone(), probe, check)
+    }
+
+    /// Like [`probe`](Self::probe), for any ring that this one drives.
+    pub(super) fn probe_in(
+        &mut self,
+        ring: &World,
+        probe: Probe,
+        check: &'static str,
+    ) -> Result<(), Violation> {
+        let failure = self.failure_in(ring, probe)?;
         self.violations.extend(failure.map(|what| Violation::new(check, None, what)));
         Ok(())
     }
 
     /// Runs `probe` to its end, and returns its failure.
     pub(super) fn failure_of(&mut self, probe: Probe) -> Result<Option<String>, Violation> {
-        self.world.probes.begin(probe);
-        self.until("some node did not finish a probe", PROBING_MS, |world| {
-            world.reports().into_keys().all(|node| world.probes.is_done_at(node))
+        self.failure_in(&self.world.clone(), probe)
+    }
+
+    fn failure_in(&mut self, ring: &World, probe: Probe) -> Result<Option<String>, Violation> {
+        ring.probes.begin(probe);
+        self.until("some node did not finish a probe", PROBING_MS, |_| {
+            ring.reports().into_keys().all(|node| ring.probes.is_done_at(node))
         })?;
-        Ok(self.world.probes.end().err())
+        Ok(ring.probes.end().err())
     }
 
     pub(super) fn until_healthy(&mut self) -> Result<(), Violation> {
-        self.until("some node did not become healthy", HEALING_MS, |world| {
-            let is_well = world.all_reports().is_some_and(|all| all.values().all(Report::is_well));
-            is_well && world.have_left()
-        })
+        self.until_healthy_in(&self.world.clone())
+    }
+
+    pub(super) fn until_healthy_in(&mut self, ring: &World) -> Result<(), Violation> {
+        self.until("some node did not become healthy", HEALING_MS, |_| ring.is_healthy())
     }
 
     pub(super) fn wait(&mut self, ms: u64) -> Result<(), Violation> {
@@ -150,7 +167,8 @@ impl Driver<'_> {
         if let Some(standby) = &mut self.standby {
             standby.step(&self.world)?;
         }
-        let step = self.sim.step();
-        step.map(drop).map_err(|error| Violation::new("start", None, error.to_string()))
+        let mut rings = self.copy.iter_mut().chain([&mut self.sim]);
+        let step = rings.try_for_each(|ring| ring.step().map(drop));
+        step.map_err(|error| Violation::new("start", None, error.to_string()))
     }
 }

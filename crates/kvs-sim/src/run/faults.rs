@@ -106,6 +106,14 @@ impl Driver<'_> {
         }
     }
 
+    /// Kills one of the running nodes, and starts it again.
+    pub(super) fn crash_a_node(&mut self) {
+        if let Some(node) = self.shuffled_nodes().pop() {
+            self.apply(Fault::Kill(node));
+            self.apply(Fault::Start(node));
+        }
+    }
+
     fn inject(&mut self, node: usize, fault: DiskFault) {
         let is_late = node >= self.world.scenario.nodes - self.world.scenario.late;
         match fault {

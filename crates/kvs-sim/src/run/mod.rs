@@ -4,6 +4,7 @@ mod drills;
 mod driver;
 mod expiry;
 mod faults;
+mod incidents;
 mod replays;
 mod stages;
 mod standby;

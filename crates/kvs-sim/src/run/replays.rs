@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvs::ReserveGuard;
-use kvs::archive::shipping::{Replayed, Report, Selector, ShippingError, ShippingStatus, Until};
+use kvs::archive::shipping::{Replayed, Report, ShippingError, ShippingStatus, Until};
 use kvs_core::env::{Clock, Pause};
 use kvs_rng::layout::Quorum;
 use parking_lot::Mutex;
@@ -26,10 +26,10 @@ const FAR_AHEAD_MS: u64 = 12 * 3_600_000;
 const REPLAYS: &str = "a backup can be replayed";
 
 /// A ring's contents, and its time after they were read.
-type Snapshot = (Contents, u64);
+pub(super) type Snapshot = (Contents, u64);
 
-/// Reads a view of the backup outside simulated time, on this thread.
-fn read_backup<T>(read: impl Future<Output = Probed<T>>) -> Result<T, Violation> {
+/// Uses the backup outside simulated time, on this thread.
+pub(super) fn read_backup<T>(read: impl Future<Output = Probed<T>>) -> Result<T, Violation> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let result =
         runtime.map_err(Into::into).and_then(|it| it.block_on(Pause::default().over(read)));
@@ -52,16 +52,25 @@ impl Driver<'_> {
         check: &'static str,
         is_done: impl Fn(&Progress) -> bool,
     ) -> Result<(), Violation> {
-        let backup = self.world.shipping.clone();
+        self.until_backup_of(&self.world.clone(), check, is_done)
+    }
+
+    pub(super) fn until_backup_of(
+        &mut self,
+        ring: &World,
+        check: &'static str,
+        is_done: impl Fn(&Progress) -> bool,
+    ) -> Result<(), Violation> {
+        let backup = &ring.shipping;
         self.until("no success", CATCHING_UP_MS, |_| is_done(&backup.progress())).map_err(|error| {
             Violation::new(check, None, format!("{:?}; {}", *backup.progress(), error.what))
         })
     }
 
-    /// Waits until the backup has all acknowledged writes, and neither a base nor retention is due.
-    pub(super) fn until_shipped(&mut self) -> Result<(), Violation> {
-        let now_ms = self.world.shipping.journal.latest_ms(&self.world);
-        self.until_backup("shipping catches up", |it| {
+    /// Waits until the backup has all writes that `ring` has acknowledged, and neither a base nor retention is due.
+    pub(super) fn until_shipped(&mut self, ring: &World) -> Result<(), Violation> {
+        let now_ms = ring.shipping.journal.latest_ms(ring);
+        self.until_backup_of(ring, "shipping catches up", |it| {
             let ShippingStatus { from_ms, until_ms, records_ms, .. } = it.shipper;
             from_ms.is_some() && until_ms.min(records_ms) >= now_ms && !it.needs_pruning
         })
@@ -73,7 +82,7 @@ impl Driver<'_> {
             return Ok(());
         }
         let expected = self.contents()?;
-        self.until_shipped()?;
+        self.until_shipped(&self.world.clone())?;
         views.iter().try_for_each(|view| self.check_latest_replay(*view, &expected))
     }
 
@@ -94,7 +103,7 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Checks that the backup is intact, and has no gap unless the scenario forces one.
+    /// Checks that the backup is intact, has no fork, and has no gap unless the scenario forces one.
     pub(super) fn check_chains(&mut self) -> Result<(), Violation> {
         let Some(shipping) = self.world.scenario.shipping else { return Ok(()) };
         let repository = self.world.shipping.store.view(View::Unpruned);
@@ -105,6 +114,15 @@ impl Driver<'_> {
         }
         let problems = self.verify()?.problems;
         self.require("the backup is intact", problems.is_empty(), &problems);
+        self.check_no_fork()
+    }
+
+    /// Checks that no node has ever reported a fork, and that the storage records none.
+    pub(super) fn check_no_fork(&mut self) -> Result<(), Violation> {
+        let repository = self.world.shipping.store.view(View::Unpruned);
+        let mut forks = read_backup(async { Ok(repository.survey(None).await?.forks) })?;
+        forks.extend(self.world.shipping.progress().forks.clone());
+        self.require("a ring without a copy has no fork", forks.is_empty(), &forks);
         Ok(())
     }
 
@@ -184,8 +202,8 @@ impl Driver<'_> {
     ) -> Result<Result<(Archive, Replayed), ShippingError>, Violation> {
         read_backup(async {
             let (repository, archive) = (self.world.shipping.store.view(view), Archive::new()?);
-            let path = archive.path();
-            let replayed = match repository.locate(&Selector::default(), until).await {
+            let (path, selector) = (archive.path(), view.selector());
+            let replayed = match repository.locate(&selector, until).await {
                 Ok(point) => {
                     repository.replay(&point, &path, ReserveGuard::default(), &mut drop).await
                 }

@@ -57,6 +57,7 @@ impl Driver<'_> {
             self.check_latest_replays(&[View::Current])?;
         }
         self.check_chains()?;
+        self.incident()?;
         self.check_standby()?;
         Ok(observed)
     }

@@ -8,7 +8,7 @@ use super::Driver;
 use crate::check::Violation;
 use crate::operations::finish_on_standby;
 use crate::probes::Probe;
-use crate::scenario::Fault;
+use crate::scenario::{Fault, Incident};
 use crate::shipping::{REFUSED_KEY, Times, View};
 use crate::world::{Phase, World};
 
@@ -16,7 +16,7 @@ const CHECK: &str = "a promoted standby equals the replay of its time";
 
 /// The standby's machines, and the faults that are still to come.
 pub(super) struct StandbyRing<'a> {
-    driver: Driver<'a>,
+    pub(super) driver: Driver<'a>,
     faults: VecDeque<(u64, Fault)>,
     /// When the primary's clients started, while they work.
     start_ms: Option<u64>,
@@ -54,7 +54,8 @@ impl Driver<'_> {
     pub(super) fn check_standby(&mut self) -> Result<(), Violation> {
         let Some(mut standby) = self.standby.take().map(|it| it.driver) else { return Ok(()) };
         let backup = self.world.shipping.clone();
-        let is_early = self.world.scenario.shipping.is_some_and(|it| it.promotes_at_ms.is_some());
+        let shipping = self.world.scenario.shipping.unwrap_or_default();
+        let is_early = shipping.promotes_at_ms.is_some() || backup.progress().promotion.is_some();
         let shipped_ms = backup.progress().shipper.until_ms.filter(|_| !is_early);
         standby.until_backup("the standby catches up", |it| {
             it.standby.time_ms.min(it.standby.records_ms) >= shipped_ms
@@ -74,6 +75,9 @@ impl Driver<'_> {
         let Some(Promotion { time_ms, records_ms, is_consistent, .. }) = promotion else {
             return Ok(());
         };
+        if shipping.incident == Incident::Switch {
+            standby.probe(self.all_writes_probe(), "a switch loses no write")?;
+        }
         if is_early {
             let times = Times { time_ms, records_ms: records_ms.unwrap_or(0) };
             standby.probe(self.point_in_time_probe(times)?, CHECK)?;

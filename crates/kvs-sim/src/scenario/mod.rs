@@ -29,7 +29,7 @@ use plan::Plan;
 
 pub use drill::Drill;
 pub use fault::Fault;
-pub use shipping::Shipping;
+pub use shipping::{Incident, Shipping};
 
 /// The default duration of the phase with clients and faults.
 pub const DURATION_MS: u64 = 16_000;

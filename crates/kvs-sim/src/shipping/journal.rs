@@ -84,6 +84,16 @@ impl Journal {
         join(self.write_entities(context, node), self.write_records(context, node)).await;
     }
 
+    /// Lets the clients write after the faults, or makes them stop after their current calls.
+    pub(crate) fn set_resumed(&self, is_resumed: bool) {
+        self.is_resumed.store(is_resumed, Ordering::SeqCst);
+    }
+
+    /// Returns whether no call is in progress.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.calls.try_write().is_ok()
+    }
+
     /// Returns a guard for a call, unless the clients are to stay idle.
     pub(super) async fn begin_call(&self, context: &Context) -> Option<RwLockReadGuard<'_, ()>> {
         let call = self.calls.read().await;

@@ -5,8 +5,10 @@
 //!
 //! - A replay to the latest time equals the ring, from the first base, from the oldest that is kept, and from the newest.
 //! - A replay to an earlier time is a state that a crash could have left. Its records are no older than it reports.
-//! - The backup has no gap unless the scenario forces one, and then it recovers.
+//! - The backup has no gap unless the scenario forces one, and then it recovers. It has no fork unless the ring is copied.
 //! - The standby refuses writes. After its promotion, it equals the replay of the time that it reports.
+//!
+//! A scenario may end with an [incident](crate::scenario::Incident): lost objects, a fork, or a promotion while the primary runs.
 
 mod invariants;
 mod journal;
@@ -27,6 +29,7 @@ use crate::workloads::Context;
 
 pub(crate) use invariants::check_invariants;
 pub(crate) use journal::{Journal, Times};
+pub(crate) use primary::KEPT;
 pub(crate) use standby::REFUSED_KEY;
 pub(crate) use storage::{ObjectStore, View};
 
@@ -49,6 +52,8 @@ pub struct Progress {
     pub replays: usize,
     /// The reasons for gaps that the nodes have reported.
     pub gaps: BTreeSet<String>,
+    /// The forks that the nodes of the primary and of the standby have reported.
+    pub forks: BTreeSet<String>,
     /// The number of writes that the standby has refused as a standby.
     pub refused_writes: usize,
     /// The result of the standby's promotion.
@@ -56,19 +61,26 @@ pub struct Progress {
     /// The last reports of any node.
     pub(crate) shipper: ShippingStatus,
     pub(crate) standby: StandbyStatus,
-    /// The last failure of a base or of a promotion. Both are retried.
+    /// The last failure of a base, a switch or a promotion. They are retried.
     pub(crate) last_failure: Option<String>,
     /// Whether retention is due, so that a base may have lost its archive.
     pub(crate) needs_pruning: bool,
+    /// The number of bases up to which the nodes save more, even if none is due.
+    pub(crate) wanted_bases: usize,
+    /// The id of the standby for which the primary is to stop its writes, until a call has succeeded.
+    pub(crate) successor: Option<String>,
     pub(crate) wants_promotion: bool,
     /// The number of writes that the standby has accepted before its promotion.
     pub(crate) accepted_writes: usize,
 }
 
 impl Progress {
-    /// Retention keeps only seconds here, so it would delete the time that a promotion has chosen.
+    /// Retention keeps only seconds here, so it would delete the time that a promotion has chosen, unless the standby's
+    /// position protects that.
     fn may_prune(&self) -> bool {
-        self.needs_pruning && (!self.wants_promotion || self.promotion.is_some())
+        let StandbyStatus { time_ms, error, position_error, .. } = &self.standby;
+        let is_protected = time_ms.is_some() && error.is_none() && position_error.is_none();
+        self.needs_pruning && (is_protected || !self.wants_promotion || self.promotion.is_some())
     }
 }
 

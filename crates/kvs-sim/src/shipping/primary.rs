@@ -1,6 +1,6 @@
 //! A node of the primary ships its logs, and saves and prunes bases as a server does.
 
-use futures_util::future::join4;
+use futures_util::future::join5;
 use kvs::archive::shipping::{Repository, Shipper, Storage};
 use kvs_rng::log::RETAINED_BYTES_MAX;
 use kvs_rng::node::Node;
@@ -8,6 +8,7 @@ use kvs_rng::node::Node;
 use super::ContinuousBackup;
 use crate::backup::Archive;
 use crate::probes::Probed;
+use crate::scenario::Incident;
 use crate::workloads::Context;
 use crate::world::Phase;
 
@@ -16,7 +17,7 @@ const POLL_MS_MAX: u64 = 500;
 /// The pause between two bases, until the ring has healed.
 const BASE_PAUSE_MS: u64 = 500;
 /// The number of bases that retention keeps.
-const KEPT: usize = 2;
+pub(crate) const KEPT: usize = 2;
 
 impl ContinuousBackup {
     pub(super) async fn ship(&self, context: &Context, forces_gap: bool) {
@@ -31,6 +32,7 @@ impl ContinuousBackup {
                 if let Some(status) = shipper.status() {
                     let mut progress = self.progress();
                     progress.gaps.extend(status.gap.clone().map(|gap| gap.reason));
+                    progress.forks.extend(status.fork.clone());
                     progress.shipper = status;
                 }
                 context.pause(POLL_MS_MAX).await;
@@ -48,19 +50,44 @@ impl ContinuousBackup {
                     context.world.phase(),
                     Phase::Working | Phase::Serving | Phase::Healing
                 ) && time.ms() >= *last_ms + BASE_PAUSE_MS;
+                let wanted_bases = self.progress().wanted_bases;
+                let is_due = is_due || self.progress().bases < wanted_bases;
                 if is_due && shipper.has_chain() || shipper.needs_base().await {
-                    match self.add_base(&shipper, &*storage, time.ms()).await {
+                    match self.add_base(context, &shipper, &*storage).await {
                         Ok(()) => *last_ms = time.ms(),
                         Err(error) => self.note_failure(context, error),
                     }
                 }
             }
         };
-        join4(shipper.run(), report, bases, self.journal.write(context, node)).await;
+        let (switch, journal) = (self.switch(context, &shipper), self.journal.write(context, node));
+        join5(shipper.run(), report, bases, journal, switch).await;
     }
 
-    async fn add_base(&self, shipper: &Shipper, storage: &dyn Storage, now_ms: u64) -> Probed {
-        let (archive, name) = (Archive::new()?, format!("{now_ms:09}.zip"));
+    /// Stops the ring's writes on request. All nodes try, so their calls compete.
+    async fn switch(&self, context: &Context, shipper: &Shipper) {
+        if context.world.scenario.shipping.is_none_or(|it| it.incident != Incident::Switch) {
+            return;
+        }
+        loop {
+            context.pause(POLL_MS_MAX).await;
+            let Some(successor) = self.progress().successor.clone() else { continue };
+            match shipper.stop_writes(&successor).await {
+                Ok(_) => self.progress().successor = None,
+                Err(error) => self.note_failure(context, error),
+            }
+        }
+    }
+
+    async fn add_base(
+        &self,
+        context: &Context,
+        shipper: &Shipper,
+        storage: &dyn Storage,
+    ) -> Probed {
+        // A copy of the ring has another seed.
+        let (now_ms, seed) = (context.world.time.ms(), context.world.scenario.seed);
+        let (archive, name) = (Archive::new()?, format!("{now_ms:09}-{seed}.zip"));
         let saved = shipper.save_base(&archive.path()).await?;
         storage.create(&name, std::fs::read(archive.path())?).await?;
         shipper.publish_base(saved, &name).await?;

@@ -50,6 +50,7 @@ impl ContinuousBackup {
             let reached = status.time_ms.filter(|_| status.delay_ms > 0 && context.draw.chance(80));
             let until = reached
                 .map_or(Until::Latest, |ms| Until::Time(ms + context.draw.below(status.delay_ms)));
+            self.progress().forks.extend(status.fork.clone());
             self.progress().standby = status;
             if self.progress().wants_promotion {
                 let options = PromoteOptions { until: Some(until), is_forced: false, is_rehearsal };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use kvs::archive::shipping::{LocalFile, Repository, Storage};
+use kvs::archive::shipping::{LocalFile, Repository, Selector, Storage};
 use parking_lot::Mutex;
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
@@ -59,10 +59,28 @@ pub(crate) enum View {
     Current,
     /// The same, with only the oldest base of each chain.
     OldestBase,
+    /// The current ones of the side of a fork that has this chain.
+    Side(u64),
     /// All that were ever stored.
     Unpruned,
     /// The same, with only the first base of each chain, so that a replay needs every segment.
     FirstBase,
+}
+
+impl View {
+    pub(crate) fn selector(self) -> Selector {
+        let chain = if let Self::Side(chain) = self { Some(chain) } else { None };
+        Selector { chain, ..Selector::default() }
+    }
+}
+
+impl State {
+    /// Removes an object. The unpruned view keeps it as it was before any damage.
+    fn delete(&mut self, name: &str) {
+        if let Some((name, bytes)) = self.objects.remove_entry(name) {
+            self.deleted.entry(name).or_insert(bytes);
+        }
+    }
 }
 
 impl ObjectStore {
@@ -75,10 +93,32 @@ impl ObjectStore {
         (state.faults_ms, state.outage_ms) = (faults_ms, outage_ms);
     }
 
+    /// Returns the names that end with `suffix`.
+    pub(crate) fn names(&self, suffix: &str) -> BTreeSet<String> {
+        self.0.lock().objects.keys().filter(|name| name.ends_with(suffix)).cloned().collect()
+    }
+
+    /// Deletes an object, or replaces it with garbage.
+    pub(crate) fn lose(&self, name: &str, leaves_garbage: bool) {
+        let mut state = self.0.lock();
+        state.delete(name);
+        if leaves_garbage {
+            state.objects.insert(name.to_owned(), Arc::from(b"garbage".as_slice()));
+        }
+    }
+
     /// Returns a node's connection.
     pub(super) fn connect(&self, context: &Context) -> Arc<dyn Storage> {
         let link = Some((context.world.time.clone(), context.named("storage").draw));
-        Arc::new(Connection { store: self.clone(), link })
+        let shipping = context.world.scenario.shipping;
+        let is_read_only = shipping.is_some_and(|it| it.is_standby && it.has_read_only_standby);
+        Arc::new(Connection { store: self.clone(), link, is_read_only })
+    }
+
+    /// Returns an operator's connection, without latency or faults.
+    pub(crate) fn open(&self) -> Repository {
+        let connection = Connection { store: self.clone(), link: None, is_read_only: false };
+        Repository::new(Arc::new(connection))
     }
 
     /// Returns a copy without latency or faults.
@@ -93,17 +133,21 @@ impl ObjectStore {
                 !name.ends_with(".base") || chains.insert(name.split('-').nth(1).map(String::from))
             });
         }
-        let store = Self(Arc::new(Mutex::new(State { objects, ..State::default() })));
-        Repository::new(Arc::new(Connection { store, link: None }))
+        Self(Arc::new(Mutex::new(State { objects, ..State::default() }))).open()
     }
 }
 
 struct Connection {
     store: ObjectStore,
     link: Option<(Time, Draw)>,
+    is_read_only: bool,
 }
 
 impl Connection {
+    fn check_writable(&self) -> io::Result<()> {
+        if self.is_read_only { Err(ErrorKind::PermissionDenied.into()) } else { Ok(()) }
+    }
+
     fn has_fault(&self, percent: u64) -> bool {
         self.link.as_ref().is_some_and(|(time, draw)| {
             self.store.0.lock().faults_ms.contains(&time.ms()) && draw.chance(percent)
@@ -141,6 +185,7 @@ impl Connection {
 
     /// Returns whether the store has these `bytes` afterwards.
     async fn upload(&self, name: &str, bytes: Vec<u8>, overwrites: bool) -> io::Result<bool> {
+        self.check_writable()?;
         let (is_unknown, bytes) = (self.has_fault(UNKNOWN_PERCENT), Arc::<[u8]>::from(bytes));
         let arrives_ms = self.send(is_unknown)?;
         let upload = Upload { arrives_ms, name: name.to_owned(), bytes: bytes.clone(), overwrites };
@@ -187,9 +232,9 @@ impl Storage for Connection {
     }
 
     async fn delete(&self, dir: &str, files: Vec<String>) -> io::Result<()> {
+        self.check_writable()?;
         for name in files.iter().map(|file| path(dir, file)) {
-            let delete = |it: &mut State| it.deleted.extend(it.objects.remove_entry(&name));
-            self.serve(self.send(false)?, delete).await;
+            self.serve(self.send(false)?, |state| state.delete(&name)).await;
         }
         Ok(())
     }
