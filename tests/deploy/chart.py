@@ -68,6 +68,8 @@ def check_templates() -> None:
         assert message in refusal(*TEMPLATE, "--set", setting), setting
     standby = str(render({"standby": {"of": "s3://a", "delay": "1h"}, "backup": {"to": "s3://b", "continuous": True}}))
     assert "'--backup-continuous', '--standby-delay=1h', '--standby-of=s3://a'" in standby
+    encrypted = str(render({"backup": {"to": "s3://b", "keySecret": "key"}}))
+    assert "{'name': 'KVS_BACKUP_KEY_FILE', 'value': '/backup-key/backup.key'}" in encrypted
     assert "scores-safe-to-stop" not in render({"safeToStop": {"upgradeSeconds": 0}})
     assert "scores-safe-to-stop" not in render({"replicas": 1, "quorum": "1,1,1"})
 

@@ -82,6 +82,7 @@ backup:
   # A secret whose entries become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   credentialsSecret: ""
   # A secret with the entry backup.key, from `kvs dump keygen`. It encrypts backups, and decrypts them on a standby.
+  # With backup.to or standby.of, `kvs dump` in a pod uses it too. Otherwise, pass --backup-key-file=/backup-key/backup.key.
   keySecret: ""
   # A ReadWriteMany claim that all pods mount at /backups.
   claim: ""

@@ -14,7 +14,7 @@ use kvs::env::blocking;
 use kvs_frontend::error::Failure;
 use kvs_frontend::message::one_line;
 use kvs_frontend::status::backups::{Claim, GoodBackup};
-use kvs_transfer::location::name::BackupName;
+use kvs_transfer::location::name::{BackupName, ENCRYPTED_SUFFIX};
 use kvs_transfer::location::{Payload, local, until};
 
 use super::command;
@@ -63,6 +63,7 @@ impl Runner {
         Attempt { claim, is_scheduled }: &Attempt,
         stop: impl Future<Output = ()>,
     ) -> io::Result<Stored> {
+        self.check_missing_key()?;
         let (mut stop, keys) = (pin!(stop), self.schedule.keys.as_ref());
         let name = BackupName { is_encrypted: keys.is_some(), ..name.clone() }.to_string();
         if let Some(keys) = keys.cloned() {
@@ -94,6 +95,29 @@ impl Runner {
         let good =
             GoodBackup { location, node: self.node.clone(), started_ms, finished_ms, size, rows };
         Ok(Stored { good, omission, base_error })
+    }
+
+    /// Fails if this node has no key, but the last good backup at its destination is encrypted.
+    fn check_missing_key(&self) -> io::Result<()> {
+        let last = self.backups.last_seen().last_good.filter(|_| self.schedule.keys.is_none());
+        let Some(last) = last.filter(|it| it.archive().ends_with(ENCRYPTED_SUFFIX)) else {
+            return Ok(());
+        };
+        // The state doesn't say which command received an archive, so all commands count as one destination.
+        let (location, remedy) = match &self.schedule.to {
+            Destination::Directory { location, .. } => {
+                (location.join(last.archive()).to_string(), "choose a new --backup-to")
+            }
+            Destination::Command(_) => {
+                (last.archive().to_owned(), "first take one backup with a directory as --backup-to")
+            }
+        };
+        if location != last.location {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "this node has no backup key, but the last backup, {location}, is encrypted; nothing was stored. Give every node --backup-key-file. To stop encrypting, {remedy}"
+        )))
     }
 
     /// Returns the file in which the node or claim `id` writes an archive. Several stores may share the directory.

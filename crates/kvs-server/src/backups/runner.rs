@@ -280,9 +280,9 @@ impl Runner {
         };
         self.release(claim.id, record).await;
         // A failure may be local to this node. Taking turns also spreads the archives in local directories over several disks.
-        if failure.is_some()
-            || Duration::from_millis(self.schedule.every_ms) >= ScheduleJob::HAND_OVER_TIME
-        {
+        let takes_turns = matches!(outcome, Outcome::Good { .. })
+            && Duration::from_millis(self.schedule.every_ms) >= ScheduleJob::HAND_OVER_TIME;
+        if failure.is_some() || takes_turns {
             self.job.hand_over();
         }
     }
@@ -365,6 +365,36 @@ mod tests {
         assert!(runner.claim(&mut seen).await.unwrap().is_none() && staged.exists());
         sleep(CLAIM_TIMEOUT).await;
         assert!(runner.claim(&mut seen).await.unwrap().is_some() && !staged.exists());
+    }
+
+    #[tokio::test]
+    async fn a_node_without_a_key_stores_nothing_after_an_encrypted_backup() {
+        let dir = tempfile::tempdir().unwrap();
+        let (old, new) = (dir.path().join("old"), dir.path().join("new"));
+        let archive = "kvs-aaaaaaaaaaaa-20200101T000000Z.zip.age";
+        let in_old = old.join(archive).display().to_string();
+        for (schedule, location, is_refused) in [
+            (BackupSchedule::to(&old), in_old.as_str(), true),
+            (BackupSchedule::to_command("cat"), archive, true),
+            (BackupSchedule::to(&new), in_old.as_str(), false),
+            (BackupSchedule::to(&new), archive, false),
+        ] {
+            let schedule = schedule.unwrap().staging_dir(dir.path());
+            let runner = Runner { schedule, ..embedded_runner(dir.path()) };
+            let (location, node) = (location.to_owned(), String::new());
+            let last =
+                GoodBackup { location, node, started_ms: 1, finished_ms: 2, size: 3, rows: 4 };
+            runner.backups.update(|state| state.record_good(&last)).await.unwrap();
+            let claimed = runner.claim(&mut None).await.unwrap().unwrap();
+            let (_running, mut stop) = watch::channel(false);
+            Box::pin(runner.back_up(&claimed, &mut stop)).await;
+
+            let status = runner.backups.last_seen();
+            let lacks_key = status.last_failure.map(|it| it.error.contains("--backup-key-file"));
+            assert_eq!(lacks_key, is_refused.then_some(true), "{last:?}");
+            assert_eq!(status.last_good == Some(last), is_refused);
+        }
+        assert!(!old.exists());
     }
 
     #[tokio::test]

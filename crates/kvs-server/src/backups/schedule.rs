@@ -169,7 +169,7 @@ impl BackupSchedule {
 
     /// Encrypts archives and segments in the [age](https://age-encryption.org) format. Archives are then named `….zip.age`.
     ///
-    /// `path` is an identity file from `kvs dump keygen` or `age-keygen -pq`. Its first key encrypts, and all its keys decrypt. It is
+    /// `path` is an identity file from `kvs dump keygen` or `age-keygen`. Its first key encrypts, and all its keys decrypt. It is
     /// checked when the server starts, and read again for each use, so a rotation needs no restart.
     ///
     /// ```
@@ -213,16 +213,23 @@ impl BackupSchedule {
             keys.check().map_err(invalid)?;
         }
         let Destination::Directory { location, .. } = &self.to else { return Ok(()) };
-        if self.keys.is_some()
-            && let Location::Path(dir) = location
-            && resolve(&self.staging_dir).starts_with(resolve(dir))
-        {
-            return Err(invalid(Failure::Refused(format!(
-                "archives are staged unencrypted in {}, so that directory must be outside the destination {location}; change --archive-dir",
-                self.staging_dir.display()
-            ))));
+        if self.keys.is_some() {
+            check_staging_dir(&self.staging_dir, location).map_err(invalid)?;
         }
         location.check_settings(&self.s3).map_err(invalid)
+    }
+}
+
+/// Fails if `staging_dir` would put plaintext into the encrypted backup at `location`.
+pub(super) fn check_staging_dir(staging_dir: &Path, location: &Location) -> Result<(), Failure> {
+    match location {
+        Location::Path(dir) if resolve(staging_dir).starts_with(resolve(dir)) => {
+            Err(Failure::Refused(format!(
+                "archives are staged unencrypted in {}, so that directory must be outside the backup at {location}; change --archive-dir",
+                staging_dir.display()
+            )))
+        }
+        _ => Ok(()),
     }
 }
 

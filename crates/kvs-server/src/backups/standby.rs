@@ -6,6 +6,7 @@ use std::time::Duration;
 use kvs::archive::shipping::{Repository, StandbyConfig};
 use kvs::{Kvs, ReserveGuard};
 use kvs_frontend::ServeError;
+use kvs_frontend::error::Failure;
 use kvs_frontend::message::one_line;
 use kvs_frontend::parse::secret::Secret;
 use kvs_transfer::location::{
@@ -14,7 +15,7 @@ use kvs_transfer::location::{
 use serde_json::{Value, json};
 
 use super::continuous::node_options;
-use super::schedule::{ScheduleError, parse_directory};
+use super::schedule::{ScheduleError, check_staging_dir, parse_directory};
 
 /// The [continuous backup](crate::BackupSchedule::continuous) that a [standby](crate::Builder::standby) follows.
 ///
@@ -121,10 +122,12 @@ impl StandbyOptions {
         })
     }
 
-    /// Checks the key file, the S3 settings and the presence of credentials, without sending a request.
+    /// Checks the key file, the staging directory, the S3 settings and the presence of credentials, without sending a request.
     pub(crate) fn check_location(&self) -> Result<(), ServeError> {
         if let Some(keys) = &self.keys {
-            keys.check().map_err(|it| ServeError::Standby(one_line(&it)))?;
+            let invalid = |failure: Failure| ServeError::Standby(one_line(&failure));
+            keys.check().map_err(invalid)?;
+            check_staging_dir(&self.staging_dir, &self.location).map_err(invalid)?;
         }
         self.open(RepositoryOptions::new(&self.s3, ReserveGuard::default())).map(drop)
     }

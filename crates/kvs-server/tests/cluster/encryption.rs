@@ -85,6 +85,7 @@ fn a_node_that_cannot_encrypt_safely_does_not_start() {
         (vec!["--backup-to", to, KEY, public.as_str()], "has a public key"),
         (vec!["--standby-of", to, KEY, public.as_str()], "has a public key"),
         (vec!["--backup-to", to, KEY, key.as_str(), "--archive-dir", to], "staged unencrypted"),
+        (vec!["--standby-of", to, KEY, key.as_str(), "--archive-dir", to], "staged unencrypted"),
     ] {
         assert_start_fails(&mut Node::temporary(&flags), reason);
     }

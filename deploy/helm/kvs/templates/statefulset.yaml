@@ -85,9 +85,6 @@ spec:
             {{- if .Values.backup.continuous }}
             - --backup-continuous
             {{- end }}
-            {{- if and .Values.backup.keySecret (or .Values.backup.to .Values.standby.of) }}
-            - --backup-key-file=/backup-key/backup.key
-            {{- end }}
             {{- range $name, $value := .Values.standby }}
             {{- if $value }}
             - {{ printf "--standby-%s=%s" ($name | replace "s3Endpoint" "s3-endpoint" | replace "s3Region" "s3-region") $value | replace "$" "$$" | quote }}
@@ -108,6 +105,10 @@ spec:
             {{- if .Values.zones.enabled }}
             - name: KVS_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            {{- end }}
+            {{- if and .Values.backup.keySecret (or .Values.backup.to .Values.standby.of) }}
+            # Unlike a flag, the variable also applies to `kubectl exec ... kvs dump save`.
+            - { name: KVS_BACKUP_KEY_FILE, value: /backup-key/backup.key }
             {{- end }}
           {{- with .Values.backup.credentialsSecret }}
           envFrom:
