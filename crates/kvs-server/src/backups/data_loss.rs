@@ -55,7 +55,15 @@ impl Runner {
             let problem = format!("{loss}, and can't be pinned: {}", one_line(&failure));
             io::Error::new(kind_of(&failure), problem)
         };
-        let files = dir.list(&s3).await.map_err(failed)?;
+        let files = match dir.list(&s3).await {
+            // Retention can't list the archives either, so it deletes none.
+            Err(failure) if kind_of(&failure) == ErrorKind::PermissionDenied => {
+                let error = one_line(&failure);
+                tracing::warn!(target: TARGET, %error, "{loss}, and can't be pinned; make sure that {} is kept", previous.location);
+                return Ok(None);
+            }
+            files => files.map_err(failed)?,
+        };
         let is_earlier = |it: &BackupName| it.cluster_id == last.cluster_id && it.time <= last.time;
         let Some(archive) = newest(files, is_earlier) else {
             tracing::warn!(target: TARGET, "{loss}; {dir} has no earlier archive to pin");

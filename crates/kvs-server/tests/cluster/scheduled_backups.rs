@@ -240,6 +240,15 @@ fn failed_retention_is_reported_until_it_succeeds() {
     let status = run(&node, &["dump", "status"]);
     let retention = status.lines().find(|line| line.starts_with("retention:    failed at"));
     assert!(retention.is_some_and(|line| line.contains("access is denied")), "{status}");
+
+    // A flush can't get its pin either, but the backups stay good.
+    let pairs = Vec::from_iter((0..300).map(|key| (key, "value")));
+    node.client().retry::<()>(cmd("MSET").arg(&pairs));
+    wait_for(&node, |status| status["last_good"]["rows"].as_u64() >= Some(300));
+    node.client().retry::<()>(&cmd("FLUSHALL"));
+    wait_for(&node, |status| status["last_good"]["rows"].as_u64() < Some(100));
+    node.wait_for_log("can't be pinned; make sure that");
+
     may_list.store(true, Ordering::Relaxed);
     wait_for_gauge(0);
     assert!(!run(&node, &["dump", "status"]).contains("retention"));
