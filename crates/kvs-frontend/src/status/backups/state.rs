@@ -13,6 +13,8 @@ const BACKOFF_MAX_MS: u64 = 600_000;
 const CLOCK_SKEW_MAX_MS: u64 = 600_000;
 /// The pause between a restore and its backup. A restore loads the users only after writes have resumed.
 const AFTER_RESTORE_MS: u64 = 5_000;
+/// The pause after a skipped backup, unless the interval is shorter. The cluster may get its first data at any time.
+const AFTER_SKIP_MS: u64 = 60_000;
 
 /// A node's exclusive right to run a backup. It lapses when the node stops renewing it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,15 +59,16 @@ pub struct BackupState {
 
 impl BackupState {
     /// Returns when the next scheduled attempt is due, which may be in the past. Time is divided into slots of `every_ms` that
-    /// start at the Unix epoch, and each slot gets one good backup, unless it is skipped. A restore adds another.
+    /// start at the Unix epoch, and each slot gets one good backup. A restore adds another, and a skipped one is soon tried again.
     pub fn due_ms(&self, every_ms: u64, now_ms: u64) -> u64 {
         let skipped_ms = self.skipped.as_ref().and_then(|it| plausible(it.at_ms, now_ms));
-        let last_ms = self.last_good_ms(now_ms).max(skipped_ms);
+        let after_skip = skipped_ms.map_or(0, |ms| ms + AFTER_SKIP_MS.min(every_ms));
+        let last_ms = self.last_good_ms(now_ms);
         let next_slot = last_ms.map_or(0, |ms| (ms / every_ms + 1).saturating_mul(every_ms));
         let after_restore = self
             .restored_ms
             .map_or(u64::MAX, |ms| plausible(ms, now_ms).unwrap_or(0) + AFTER_RESTORE_MS);
-        next_slot.min(after_restore).max(self.earliest_ms(every_ms, now_ms))
+        next_slot.max(after_skip).min(after_restore).max(self.earliest_ms(every_ms, now_ms))
     }
 
     /// Returns the earliest time for any attempt that wasn't requested.
@@ -194,10 +197,11 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_restore_makes_a_backup_due_and_a_skipped_one_uses_up_its_slot() {
-        let (mut state, now_ms) = (BackupState::default(), HOUR_MS + 60_000);
+    fn a_backup_is_due_soon_after_a_skipped_one_and_after_a_restore() {
+        let (mut state, now_ms) = (BackupState::default(), HOUR_MS + 1_000);
         state.skipped = Some(notice(HOUR_MS));
-        assert_eq!(state.due_ms(HOUR_MS, now_ms), 2 * HOUR_MS);
+        assert_eq!(state.due_ms(HOUR_MS, now_ms), HOUR_MS + AFTER_SKIP_MS);
+        assert_eq!(state.due_ms(2_000, now_ms), HOUR_MS + 2_000);
         state.restored_ms = Some(now_ms);
         assert_eq!(state.due_ms(HOUR_MS, now_ms), now_ms + AFTER_RESTORE_MS);
         state.record_good(&good(now_ms + AFTER_RESTORE_MS));
