@@ -14,7 +14,6 @@ use futures_util::StreamExt;
 use kvs::Condition;
 use kvs::env::{blocking, private};
 use kvs::file::{Draft, source};
-use kvs_transfer::location::pins::Pin;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -109,8 +108,7 @@ async fn list(State(app): State<App>) -> ApiResult<Json<ArchiveList>> {
         let files = fs::read_dir(&*app.archives).into_iter().flatten().flatten();
         let archives = files.filter_map(|file| {
             let (name, metadata) = (file.file_name().into_string().ok()?, file.metadata().ok()?);
-            let is_archive = metadata.is_file() && Pin::parse(&name).is_none();
-            path(&app.archives, &name).ok().filter(|_| is_archive)?;
+            path(&app.archives, &name).ok().filter(|_| metadata.is_file())?;
             Some(ArchiveEntry { modified_ms: modified_ms(&metadata)?, name, size: metadata.len() })
         });
         archives.take(ARCHIVES_MAX).collect()

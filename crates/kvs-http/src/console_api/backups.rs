@@ -11,7 +11,6 @@ use kvs::archive::RestoreOptions;
 use kvs_frontend::error::Failure;
 use kvs_frontend::message::one_line;
 use kvs_transfer::location::name::BackupName;
-use kvs_transfer::location::pins::Pin;
 use kvs_transfer::location::{Entry, KeyFile, Location, S3Options};
 use serde::Serialize;
 use tokio::time::timeout;
@@ -74,8 +73,7 @@ pub(super) async fn list(State(app): State<App>) -> ApiResult<Json<StoredBackups
         }
         Err(error) => return Err(ApiError::new(StatusCode::BAD_GATEWAY, one_line(&error))),
     };
-    files
-        .retain(|file| path(&app.archives, &file.name).is_ok() && Pin::parse(&file.name).is_none());
+    files.retain(|file| path(&app.archives, &file.name).is_ok());
     let total = files.len();
     let mut archives: Vec<_> = files.into_iter().map(describe).collect();
     archives.sort_by_key(|archive| Reverse(archive.time_ms));

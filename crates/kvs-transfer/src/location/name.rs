@@ -42,7 +42,7 @@ impl BackupName {
         let plain = file.strip_suffix(ENCRYPTED_SUFFIX);
         let (rest, time) = plain.unwrap_or(file).strip_suffix(".zip")?.rsplit_once('-')?;
         let (cluster, id) = rest.rsplit_once('-')?;
-        let time = TimeZone::UTC.to_timestamp(DateTime::strptime(TIME_FORMAT, time).ok()?).ok()?;
+        let time = parse_time(time)?;
         let name = Self {
             cluster: cluster.to_owned(),
             cluster_id: id.to_owned(),
@@ -56,10 +56,20 @@ impl BackupName {
 
 impl fmt::Display for BackupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = self.time.strftime(TIME_FORMAT);
+        let time = format_time(self.time);
         let suffix = if self.is_encrypted { ENCRYPTED_SUFFIX } else { "" };
         write!(f, "{}-{}-{time}.zip{suffix}", self.cluster, self.cluster_id)
     }
+}
+
+/// Formats a time for a file name, as in `20261226T150000Z`.
+pub(super) fn format_time(time: Timestamp) -> impl fmt::Display {
+    time.strftime(TIME_FORMAT)
+}
+
+/// Parses the output of [`format_time`].
+pub(super) fn parse_time(text: &str) -> Option<Timestamp> {
+    TimeZone::UTC.to_timestamp(DateTime::strptime(TIME_FORMAT, text).ok()?).ok()
 }
 
 /// Converts a Unix time in milliseconds, rounding down to the second.

@@ -1,19 +1,17 @@
 //! Pins, which keep retention from deleting a scheduled backup.
 //!
-//! A pin is an empty file beside its archive: `ARCHIVE.pin`, `ARCHIVE.until-TIME.pin` or `ARCHIVE.until-TIME.auto.pin`. Its name says
-//! everything, so a listing that shows an archive also shows its pins, whichever account has created them.
+//! A pin is an empty file beside its archive: `.ARCHIVE.pin`, `.ARCHIVE.until-TIME.pin` or `.ARCHIVE.until-TIME.auto.pin`. Its name says
+//! everything, so a listing that shows an archive also shows its pins, whichever account has created them. The leading dot keeps
+//! `kvs dump list` of release 0.1.2 from showing a pin as the newest archive.
 
 use std::fmt;
 
-use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
+use super::name::{BackupName, format_time, parse_time, timestamp};
 
-use super::name::{BackupName, timestamp};
-
+const PREFIX: &str = ".";
 const SUFFIX: &str = ".pin";
 const AUTOMATIC: &str = ".auto";
 const UNTIL: &str = ".until-";
-const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
 /// A pin. It is displayed as its file name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,12 +27,13 @@ pub struct Pin {
 impl Pin {
     /// Parses a file name. A pin whose time is malformed never expires.
     pub fn parse(file: &str) -> Option<Self> {
-        let rest = file.strip_suffix(SUFFIX)?;
+        let rest = file.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?;
         let (rest, is_automatic) =
             rest.strip_suffix(AUTOMATIC).map_or((rest, false), |it| (it, true));
         let (archive, until) = rest.split_once(UNTIL).unwrap_or((rest, ""));
         BackupName::parse(archive)?;
-        Some(Self { archive: archive.to_owned(), until_ms: parse_time(until), is_automatic })
+        let until_ms = parse_time(until).and_then(|time| time.as_millisecond().try_into().ok());
+        Some(Self { archive: archive.to_owned(), until_ms, is_automatic })
     }
 
     /// Returns whether the pin no longer protects its archive.
@@ -43,16 +42,11 @@ impl Pin {
     }
 }
 
-fn parse_time(text: &str) -> Option<u64> {
-    let time = TimeZone::UTC.to_timestamp(DateTime::strptime(TIME_FORMAT, text).ok()?).ok()?;
-    time.as_millisecond().try_into().ok()
-}
-
 impl fmt::Display for Pin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.archive)?;
+        write!(f, "{PREFIX}{}", self.archive)?;
         if let Some(ms) = self.until_ms {
-            write!(f, "{UNTIL}{}", timestamp(ms).strftime(TIME_FORMAT))?;
+            write!(f, "{UNTIL}{}", format_time(timestamp(ms)))?;
         }
         write!(f, "{}{SUFFIX}", if self.is_automatic { AUTOMATIC } else { "" })
     }
@@ -174,11 +168,11 @@ mod tests {
             (pin(Some(61_000), false), ".until-19700101T000101Z.pin"),
             (pin(Some(61_000), true), ".until-19700101T000101Z.auto.pin"),
         ] {
-            assert_eq!(pin.to_string(), format!("{ARCHIVE}{suffix}"));
+            assert_eq!(pin.to_string(), format!(".{ARCHIVE}{suffix}"));
             assert_eq!(Pin::parse(&pin.to_string()), Some(pin));
         }
-        assert_eq!(Pin::parse(&format!("{ARCHIVE}.until-monday.pin")), Some(pin(None, false)));
-        assert_eq!([ARCHIVE, "monday.zip.pin"].map(Pin::parse), [None, None]);
+        assert_eq!(Pin::parse(&format!(".{ARCHIVE}.until-monday.pin")), Some(pin(None, false)));
+        assert_eq!([ARCHIVE, ".monday.zip.pin"].map(Pin::parse), [None, None]);
     }
 
     #[cfg(feature = "s3")]

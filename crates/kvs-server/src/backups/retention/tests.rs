@@ -14,7 +14,8 @@ fn names(words: &str) -> Vec<String> {
             None => ("kvs-aaaaaaaaaaaa", word),
         };
         let (day, hour) = time.split_once('h').unwrap_or((time, "0"));
-        format!("{cluster}-197001{day:0>2}T{hour:0>2}0000Z.zip{suffix}")
+        let dot = if suffix.ends_with(".pin") { "." } else { "" };
+        format!("{dot}{cluster}-197001{day:0>2}T{hour:0>2}0000Z.zip{suffix}")
     };
     words.split_whitespace().map(name).collect()
 }

@@ -72,9 +72,8 @@ fn archives(directory: &Location, files: &[Entry]) -> Vec<ListedArchive> {
     let now_ms = Env::system().clock.now_ms();
     let pins = files.iter().filter_map(|file| Pin::parse(&file.name));
     let pins = Vec::from_iter(pins.filter(|pin| !pin.has_expired(now_ms)));
-    let is_archive = |Entry { name, .. }: &&Entry| {
-        !name.starts_with('.') && !name.ends_with(".partial") && Pin::parse(name).is_none()
-    };
+    let is_archive =
+        |Entry { name, .. }: &&Entry| !name.starts_with('.') && !name.ends_with(".partial");
     let describe = |Entry { name, size, modified_ms }: &Entry| {
         let scheduled = BackupName::parse(name);
         let started_ms = scheduled.as_ref().and_then(|it| it.time.as_millisecond().try_into().ok());

@@ -25,6 +25,9 @@ use encrypted::Encrypted;
 use prefix::Prefix;
 use staging::Staging;
 
+/// The length of a temporary file's name after its prefix.
+const RANDOM_CHARS: usize = 12;
+
 /// Returns the current guard for a new file.
 type Reserve = Arc<dyn Fn() -> ReserveGuard + Send + Sync>;
 /// Returns whether something is the case now.
@@ -122,13 +125,16 @@ fn check_name(name: &str) -> io::Result<()> {
 /// Creates a private file with a unique name, which is deleted on drop.
 fn temporary_file(dir: &Path, prefix: &str) -> io::Result<NamedTempFile<File>> {
     let create = |path: &Path| private::options(path).write(true).create_new(true).open(path);
-    tempfile::Builder::new().prefix(prefix).rand_bytes(12).make_in(dir, create)
+    tempfile::Builder::new().prefix(prefix).rand_bytes(RANDOM_CHARS).make_in(dir, create)
 }
 
 /// Deletes the [temporary files](temporary_file) that a crash has left behind. One that can't be deleted only costs space.
 fn delete_leftovers(dir: &Path, prefix: &str, is_abandoned: impl Fn(&Path) -> bool) {
+    // A pin can have the same prefix, because its name starts with a dot and the cluster's name.
+    let is_temporary =
+        |name: &str| name.strip_prefix(prefix).is_some_and(|rest| rest.len() == RANDOM_CHARS);
     for file in fs::read_dir(dir).into_iter().flatten().map_while(io::Result::ok) {
-        if file.file_name().to_string_lossy().starts_with(prefix) && is_abandoned(&file.path()) {
+        if is_temporary(&file.file_name().to_string_lossy()) && is_abandoned(&file.path()) {
             let _ = fs::remove_file(file.path());
         }
     }

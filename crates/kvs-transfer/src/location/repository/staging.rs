@@ -68,7 +68,10 @@ mod tests {
         let in_use = create_locked(dir.path()).unwrap();
         let abandoned = temporary_file(dir.path(), PREFIX).unwrap();
         let other = temporary_file(dir.path(), "backup").unwrap();
+        let pin = dir.path().join(".kvs-base-abababababab-19700102T000101Z.zip.pin");
+        File::create(&pin).unwrap();
         delete_abandoned(dir.path());
+        assert!(pin.exists());
         assert_eq!([in_use, abandoned, other].map(|it| it.path().exists()), [true, false, true]);
     }
 }
