@@ -62,6 +62,13 @@ groups:
         annotations:
           summary: "Old backups can't be deleted and are piling up; `kvs dump status` says why"
           manual: docs/operating/troubleshooting.md#backups-fail
+      # Later backups succeed, so no other alert shows that fewer of them are kept.
+      - alert: KvsBackupEvicted
+        expr: time() - max by (job) (kvs_backup_last_eviction_timestamp_seconds > 0) < 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup destination was full, so a backup was deleted early; `kvs dump status` names it"
+          manual: docs/operating/troubleshooting.md#backups-fail
       # The lag stays small on an idle cluster, unlike the age of the latest restorable time.
       - alert: KvsBackupLags
         expr: min by (job) (kvs_backup_lag_seconds and kvs_backup_continuous == 1) > 60 unless on (job) kvs_ring_writes_stopped == 1

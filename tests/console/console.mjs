@@ -368,7 +368,7 @@ const failing = { failures: 1, last_failure: { at_ms, node: "n0", error: "no spa
 const notices = Object.fromEntries(["skipped", "pinned", "evicted"].map((it) => [it, { at_ms, message: `a.zip was ${it}` }]));
 const continuous = { chain: 2, lag_ms: 61_000, fork, gap: { at_ms, reason: "a base is missing" } };
 await go("Data");
-await expectBadges({}, { ...failing, ...notices, continuous }, ["backup forked", "backup failing", "backups skipped", "backup lagging", "backup gap"]);
+await expectBadges({}, { ...failing, ...notices, continuous }, ["backup forked", "backup failing", "backups skipped", "backup deleted", "backup lagging", "backup gap"]);
 await go("backup failing");
 for (const text of [fork, "no space", "a base is missing", "was skipped", "was pinned", "was evicted"]) await page.getByRole("main").getByText(text).waitFor();
 await fits();

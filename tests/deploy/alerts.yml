@@ -50,11 +50,14 @@ tests:
       - { series: 'kvs_backup_lag_seconds{job="primary"}', values: 90+0x5 }
       - { series: 'kvs_backup_forked{job="primary"}', values: 1+0x5 }
       - { series: 'kvs_backup_last_gap_timestamp_seconds{job="primary"}', values: 60+0x5 }
+      - { series: 'kvs_backup_last_eviction_timestamp_seconds{job="primary"}', values: 60+0x5 }
+      - { series: 'kvs_backup_last_eviction_timestamp_seconds{job="standby"}', values: 0+0x5 }
       - { series: 'kvs_standby_forked{job="standby"}', values: 1+0x5 }
     promql_expr_test:
       - expr: *firing
         eval_time: 5m
         exp_samples:
+          - { labels: '{alertname="KvsBackupEvicted", job="primary"}', value: 1 }
           - { labels: '{alertname="KvsBackupForked", job="primary"}', value: 1 }
           - { labels: '{alertname="KvsBackupGap", job="primary"}', value: 1 }
           - { labels: '{alertname="KvsBackupLags", job="primary"}', value: 1 }

@@ -6,6 +6,8 @@ import { writesStopped } from "./health.js";
 
 /** How long a gap counts as recent, in ms. The alert fires for as long. */
 const GAP_RECENT_MS = 3_600_000;
+/** The same for a backup that was deleted to free up space. */
+const EVICTION_RECENT_MS = 86_400_000;
 
 // Each of these functions returns the label, colour and details of its badges, and something falsy for those that don't apply.
 
@@ -21,7 +23,7 @@ const following = (standby) => [
 ];
 
 function backingUp(status) {
-  const { continuous, failures, last_failure, skipped, writes_stopped } = status;
+  const { continuous, failures, last_failure, skipped, evicted, writes_stopped } = status;
   const { error, fork, gap, lag_ms } = continuous ?? {};
   // A stopped primary takes no scheduled backups.
   const failure = error ?? (failures && !writes_stopped ? last_failure?.error : null);
@@ -30,6 +32,7 @@ function backingUp(status) {
     failure && ["backup failing", "bad", failure],
     isOverdue(status) && ["backup overdue", "bad", `The last good backup is from ${time(status.last_good.started_ms)}.`],
     skipped && ["backups skipped", "fair", skipped.message],
+    evicted && Date.now() - evicted.at_ms < EVICTION_RECENT_MS && ["backup deleted", "fair", evicted.message],
     continuous && isBackupLagging(continuous) && ["backup lagging", "bad", `The continuous backup is ${duration(lag_ms / 1000)} behind.`],
     gap && Date.now() - gap.at_ms < GAP_RECENT_MS && ["backup gap", "fair", `${time(gap.at_ms, "medium")}: ${gap.reason}`],
   ];

@@ -164,6 +164,11 @@ const METRICS: &[(&str, Kind, &str)] = &[
         Gauge,
         "1 if the cluster's last attempt to delete old backups failed.",
     ),
+    (
+        "kvs_backup_last_eviction_timestamp_seconds",
+        Gauge,
+        "When a backup was last deleted early because the destination was full, in seconds since 1970; 0 if none ever was.",
+    ),
     ("kvs_backup_continuous", Gauge, "1 if the cluster has a continuous backup."),
     (
         "kvs_backup_restorable_from_timestamp_seconds",

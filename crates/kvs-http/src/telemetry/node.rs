@@ -87,6 +87,7 @@ fn scheduled_backups(status: BackupStatus) {
             "kvs_backup_last_duration_seconds",
             good.map(|it| it.finished_ms.saturating_sub(it.started_ms)),
         ),
+        ("kvs_backup_last_eviction_timestamp_seconds", status.evicted.map(|it| it.at_ms)),
     ] {
         gauge!(name).set(ms.unwrap_or(0) as f64 / 1_000.0);
     }

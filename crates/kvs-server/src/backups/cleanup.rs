@@ -121,7 +121,13 @@ impl Runner {
             every_ms: self.schedule.every_ms,
             is_full,
         };
-        let plan = policy.plan(&files, &shipping);
+        let mut plan = policy.plan(&files, &shipping);
+        if let Some(archive) = &plan.evicted
+            && dir.join(archive).is_versioned(s3).await
+        {
+            // The bucket would keep the deleted archive as an old version, so no space would be freed.
+            plan = Policy { is_full: false, ..policy }.plan(&files, &shipping);
+        }
         notices.unpinned = status.pinned.filter(|it| is_unpinned(it, &files, now_ms));
         if let Some(archive) = plan.evicted {
             let message = format!(
@@ -130,7 +136,7 @@ impl Runner {
             tracing::warn!(target: TARGET, "{message}");
             notices.evicted = Some(BackupNotice { at_ms: now_ms, archive, message });
         } else if is_full && plan.archives.is_empty() && plan.unpublished.is_empty() {
-            tracing::error!(target: TARGET, "{dir} is full, and no more backups may be deleted; add disk space");
+            tracing::error!(target: TARGET, "{dir} is full, and no more space can be freed by deleting backups; add disk space");
         }
         match &continuous {
             Some((repository, ring)) => {

@@ -91,5 +91,8 @@ fn a_full_destination_costs_the_oldest_archive() {
     node.flags = flags.into_iter().map(str::to_owned).collect();
     node.start();
     wait_for(&node, |status| status["evicted"]["archive"] == older(1));
+    until_true("the metric misses the eviction", || {
+        !node.get("/metrics").contains("\nkvs_backup_last_eviction_timestamp_seconds 0\n")
+    });
     next_backup(&node);
 }

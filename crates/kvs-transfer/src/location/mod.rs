@@ -288,6 +288,15 @@ impl Location {
         deleted.map_err(self.failed("delete from"))
     }
 
+    /// Returns whether this object is known to be in a versioned bucket, where deleting it frees no space.
+    #[cfg(feature = "s3")]
+    #[boxed]
+    pub async fn is_versioned(&self, s3: &S3Options) -> bool {
+        let Self::S3 { bucket, key } = self else { return false };
+        let Ok(bucket) = Bucket::open(bucket, s3) else { return false };
+        bucket.is_versioned(key).await
+    }
+
     fn failed(&self, action: &'static str) -> impl FnOnce(io::Error) -> Failure {
         move |source| Failure::input(format!("cannot {action} {self}"), source)
     }

@@ -64,7 +64,7 @@ pub(super) struct Store {
     pub(super) ignores_conditions: bool,
     /// Whether the bucket has Object Lock, and so requires checksums. Otherwise it refuses them, as some servers do.
     pub(super) is_locked: bool,
-    /// The version id in the response to a write.
+    /// The version id in the response to a write or a `HEAD`.
     pub(super) version_id: Option<&'static str>,
     /// Whether the unfinished upload was started with a checksum algorithm.
     upload_has_checksums: bool,
@@ -164,7 +164,8 @@ impl Store {
             }
             (Operation::Head | Operation::Get, None) => return error(404, "NoSuchKey"),
             (Operation::Head, Some(object)) => {
-                return (etag, [(CONTENT_LENGTH, object.len())], ()).into_response();
+                let version = self.version_id.map(|id| [("x-amz-version-id", id)]);
+                return (etag, version, [(CONTENT_LENGTH, object.len())], ()).into_response();
             }
             (Operation::Get, Some(object)) if !headers.contains_key(RANGE) => {
                 return (etag, object).into_response();

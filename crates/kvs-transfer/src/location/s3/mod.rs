@@ -233,6 +233,14 @@ impl Bucket {
         Ok(entries.collect())
     }
 
+    /// Returns whether the server reports a version id for an object.
+    #[boxed]
+    pub(super) async fn is_versioned(&self, key: &str) -> bool {
+        let Ok(key) = parse_key(key) else { return false };
+        let object = self.client.head(&key).await;
+        object.is_ok_and(|it| is_version_id(it.version.as_deref()))
+    }
+
     /// Deletes objects directly under `prefix`. One that can't be deleted doesn't spare the others, but an outage does.
     #[boxed]
     pub(super) async fn delete(&self, prefix: &str, names: Vec<String>) -> io::Result<()> {
@@ -287,6 +295,11 @@ async fn read(source: &Source, part: Range<u64>) -> io::Result<Vec<u8>> {
 
 fn parse_key(key: &str) -> io::Result<Key> {
     Key::parse(key).map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))
+}
+
+/// Returns whether `id` is a real version id. That of an object written without versioning is `null`.
+fn is_version_id(id: Option<&str>) -> bool {
+    id.is_some_and(|id| !matches!(id, "" | "null"))
 }
 
 /// Converts the result of a deletion, which has also succeeded if there was nothing to delete.

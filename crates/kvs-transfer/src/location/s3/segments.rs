@@ -8,7 +8,7 @@ use object_store::path::Path as Key;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
 
 use super::transport::ResponseBytesMax;
-use super::{Bucket, explain, parse_key};
+use super::{Bucket, explain, is_version_id, parse_key};
 use crate::location::LOG_TARGET;
 
 impl Bucket {
@@ -47,7 +47,7 @@ impl Bucket {
     /// Creates or overwrites an object. Returns whether the bucket keeps its earlier versions.
     pub(in crate::location) async fn replace(&self, key: &str, bytes: Vec<u8>) -> io::Result<bool> {
         let stored = self.put(&parse_key(key)?, bytes.into(), PutMode::Overwrite).await;
-        Ok(stored.map_err(explain)?.version.is_some_and(|id| !matches!(&*id, "" | "null")))
+        Ok(is_version_id(stored.map_err(explain)?.version.as_deref()))
     }
 
     async fn put_if_absent(&self, key: &Key, bytes: PutPayload) -> io::Result<bool> {

@@ -197,6 +197,17 @@ async fn a_listing_skips_odd_keys() {
 }
 
 #[tokio::test]
+async fn only_an_object_with_a_version_id_counts_as_versioned() {
+    let server = Mock::start(|_, _| None).await;
+    let bucket = patient(&server);
+    assert!(!bucket.is_versioned("a.zip").await);
+    for (id, expected) in [(None, false), (Some("null"), false), (Some("3HL4kq"), true)] {
+        server.with_store(|store| (store.object, store.version_id) = (Some("zip".into()), id));
+        assert_eq!(bucket.is_versioned("a.zip").await, expected, "{id:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_locked_object_does_not_spare_the_others() {
     let server = Mock::start(|_, n| (n == 0).then_some(Fault::Error(403, "AccessDenied"))).await;
     let deleted = patient(&server).delete("kvs", vec!["a".to_owned(), "b".to_owned()]).await;
