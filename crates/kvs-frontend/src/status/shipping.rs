@@ -4,6 +4,9 @@ use kvs::archive::shipping;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+/// What a fork means for a primary's old backups.
+const RETENTION_PAUSED: &str = "until you run `kvs dump resolve`, retention is paused, except for this side's bases since the fork";
+
 /// The status of a continuous backup.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ContinuousBackup {
@@ -112,7 +115,7 @@ impl From<shipping::ShippingStatus> for ContinuousBackup {
             lag_ms: status.lag_ms,
             error: status.error,
             gap: status.gap.map(|gap| BackupGap { at_ms: gap.at_ms, reason: gap.reason }),
-            fork: status.fork,
+            fork: status.fork.map(|fork| format!("{fork}; {RETENTION_PAUSED}")),
         }
     }
 }
@@ -143,5 +146,18 @@ impl From<shipping::StandbyStatus> for StandbyStatus {
             fork: status.fork,
             position_error: status.position_error,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_description_of_a_fork_says_what_to_do() {
+        let status: shipping::ShippingStatus =
+            serde_json::from_str(r#"{"fork":"it has forked"}"#).unwrap();
+        let fork = ContinuousBackup::from(status).fork.unwrap();
+        assert!(fork.starts_with("it has forked; until you run `kvs dump resolve`"), "{fork}");
     }
 }
