@@ -287,20 +287,54 @@ impl Connection {
         self.query(cmd("RING.PROMOTE").arg(options), true).await
     }
 
-    /// Requests a scheduled backup now, and returns the time of the request.
-    #[doc(hidden)]
+    /// Requests a scheduled backup now, and returns the Unix time of the request in milliseconds. It doesn't wait for the backup:
+    /// [`backup_status`](Self::backup_status) shows the result.
+    ///
+    /// ```no_run
+    /// # async fn example(server: kvs_client::Connection) -> Result<(), kvs_client::ClientError> {
+    /// let requested_ms = server.request_backup().await?;
+    /// println!("requested at {requested_ms}: {}", server.backup_status().await?);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`ClientError`].
     pub async fn request_backup(&self) -> Result<u64> {
         self.query(&cmd("RING.BACKUPNOW"), true).await
     }
 
-    /// Stops a primary's writes for a switch to the cluster `standby`, and returns a time that includes them all.
-    #[doc(hidden)]
+    /// Stops a primary's writes for a switch to the standby whose cluster id is `standby`. Returns a Unix time in milliseconds that
+    /// includes all writes, up to which the standby should be promoted.
+    ///
+    /// The writes may stay stopped after an error. Then repeat the call, or call [`resume_primary`](Self::resume_primary).
+    ///
+    /// ```no_run
+    /// # async fn example(server: kvs_client::Connection) -> Result<(), kvs_client::ClientError> {
+    /// let until_ms = server.begin_switch("1a2b3c4d5e6f").await?;
+    /// println!("promote the standby once it has reached {until_ms}");
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`ClientError`].
     pub async fn begin_switch(&self, standby: &str) -> Result<u64> {
         self.query(cmd("RING.SWITCH").arg(standby), true).await
     }
 
     /// Makes a stopped primary accept writes again. Returns `false` if its writes weren't stopped.
-    #[doc(hidden)]
+    ///
+    /// Once the standby's promotion is recorded, this needs `is_forced`, and both clusters then accept writes.
+    ///
+    /// ```no_run
+    /// # async fn example(server: kvs_client::Connection) -> Result<(), kvs_client::ClientError> {
+    /// if !server.resume_primary(false).await? {
+    ///     println!("the writes were not stopped");
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`ClientError`].
     pub async fn resume_primary(&self, is_forced: bool) -> Result<bool> {
         self.query(cmd("RING.RESUME").arg(is_forced.then_some("FORCE")), true).await
     }
