@@ -72,7 +72,7 @@ impl Logs {
     /// if the ring ships no records.
     ///
     /// # Errors
-    /// [`RoundError::Gap`] if a node has given up dirty keys of the current chain.
+    /// [`RoundError::Gap`] if too many replicas of a bucket have given up dirty keys of the current chain.
     #[boxed]
     pub async fn copy_records(&self) -> Result<Option<u64>, RoundError> {
         let clock = &self.driver.env.clock;
@@ -81,20 +81,23 @@ impl Logs {
         Ok(began_ms.zip(lag_ms).map(|(began_ms, lag_ms)| began_ms.saturating_sub(lag_ms)))
     }
 
-    /// Waits until the writes to records that are acknowledged now have copies, or until about `limit` has passed.
+    /// Waits until the writes to records that are acknowledged now have copies, or until about `limit` has passed. Returns
+    /// `false` if some copies may be missing.
     #[boxed]
-    pub async fn await_record_copies(&self, limit: Duration) {
+    pub async fn await_record_copies(&self, limit: Duration) -> bool {
         let began = Instant::now();
         while self.driver.layouts.current().is_some_and(|it| it.record_chain().is_some()) {
             let waited = began.elapsed();
-            let Ok(lag_ms) = self.record_lag_ms().await else { return };
-            if lag_ms.is_some_and(|it| Duration::from_millis(it) <= waited)
-                || began.elapsed() >= limit
-            {
-                return;
+            let Ok(lag_ms) = self.record_lag_ms().await else { return false };
+            if lag_ms.is_some_and(|it| Duration::from_millis(it) <= waited) {
+                return true;
+            }
+            if began.elapsed() >= limit {
+                return false;
             }
             sleep(PAUSE).await;
         }
+        true
     }
 
     /// Applies `step` to a bucket of a standby, unless the bucket has reached its position. Returns the bucket's position.

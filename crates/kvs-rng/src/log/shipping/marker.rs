@@ -13,8 +13,9 @@ use crate::log::disk::writes::Writes;
 /// The partition of the markers. No record is stored for them.
 const PARTITION: &[u8] = b"\xffkvs/markers";
 const WHAT: &str = "marker of a restore or a flush";
-/// How long a marker waits for the copies of earlier writes to records. The end of a restore may have many.
-const COPIES_WAIT: Duration = Duration::from_secs(2);
+/// How long a marker waits for the copies of earlier writes to records.
+pub const COPIES_WAIT: Duration = Duration::from_secs(2);
+/// The same for the end of a restore, which may have many.
 const RESTORED_COPIES_WAIT: Duration = Duration::from_secs(8);
 
 /// A step of a replacing restore or of a flush.
@@ -33,6 +34,9 @@ pub enum Marker {
         /// Whether it has finished.
         is_done: bool,
     },
+    /// Takes the place of [`Restored`](Self::Restored) if some restored records may have no copy yet. In the backup, the restore
+    /// lasts until the time of the records has reached this marker.
+    RestoredWithBacklog,
 }
 
 impl Marker {
@@ -53,14 +57,18 @@ impl Marker {
         if !logs.is_shipping() || !logs.driver.layouts.has_level(Level::V5) {
             return Ok(());
         }
-        match self {
-            Self::Restored => logs.await_record_copies(RESTORED_COPIES_WAIT).await,
+        let marker = match self {
+            Self::Restored => match logs.await_record_copies(RESTORED_COPIES_WAIT).await {
+                true => self,
+                false => &Self::RestoredWithBacklog,
+            },
             Self::Restoring(_) | Self::Flush { is_done: true, .. } => {
                 logs.await_record_copies(COPIES_WAIT).await;
+                self
             }
-            Self::Flush { .. } => {}
-        }
-        let row = Batch::new().put([], format::encode(WHAT, self)?).making_room();
+            Self::Flush { .. } | Self::RestoredWithBacklog => self,
+        };
+        let row = Batch::new().put([], format::encode(WHAT, marker)?).making_room();
         logs.ship_records(PARTITION, &row, job).await
     }
 }

@@ -20,7 +20,7 @@ mod round;
 mod serve;
 
 pub use entries::{Applied, Offset, Offsets, Run, ShippedEntry, Step};
-pub use marker::Marker;
+pub use marker::{COPIES_WAIT, Marker};
 pub(crate) use message::{SHIP, SHIP_BULK};
 pub(crate) use record_copier::RecordCopier;
 pub use record_copy::for_each_record;

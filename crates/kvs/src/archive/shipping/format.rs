@@ -28,8 +28,6 @@ const ID_DIGITS: usize = 12;
 pub(super) const SEGMENT_BYTES: usize = 4 << 20;
 /// The maximum size of an object, and of its entries. The largest entry has 24 MiB.
 pub(super) const BYTES_MAX: u64 = 48 << 20;
-/// The usual time between the write of a record and its copy in the log.
-const COPY_DELAY_MS: u64 = 1_000;
 /// The directory of the [`Base`]s of all clusters.
 pub(super) const BASES: &str = "log/bases";
 
@@ -229,11 +227,11 @@ pub(super) fn decode<H: DeserializeOwned>(bytes: &[u8]) -> Result<Object<H>, Str
 }
 
 impl Segment {
-    /// Returns the time of the records once the chain is applied up to `time_ms`, which is in this segment's round.
+    /// Returns the time of the records once the chain is applied up to `time_ms`. If that is inside this segment's round, only
+    /// earlier rounds can tell, because the copy of a write may come any time after it.
     pub(super) fn records_at(&self, time_ms: u64) -> Option<u64> {
-        let is_cut = time_ms < self.header.complete_ms;
-        let copied_ms = time_ms.saturating_sub(if is_cut { COPY_DELAY_MS } else { 0 });
-        self.extension.map(|it| it.records_ms.min(copied_ms))
+        let extension = self.extension.filter(|_| self.header.complete_ms <= time_ms)?;
+        Some(extension.records_ms.min(time_ms))
     }
 
     /// Returns the size of the compressed entries.
@@ -335,6 +333,7 @@ mod tests {
             with_checksum(&[b"kvslog\x02\x02ab\x02\x03", &[0; 32], &[9, 1, 0, 5, 6, 8, 12]]);
         assert_eq!(encode(&header, extension, &[]).unwrap().0, bytes);
         let segment: Segment = decode(&bytes).unwrap();
+        assert_eq!([8, 9].map(|ms| segment.records_at(ms)), [None, Some(8)]);
         assert_eq!((segment.header, segment.extension), (header, extension));
     }
 }

@@ -19,6 +19,7 @@ use kvs_core::{RowKind, StoredRow};
 use kvs_macros::boxed;
 use kvs_rng::hash::Bucket;
 use kvs_rng::log::Writes;
+use kvs_rng::log::shipping::Run;
 use serde::Serialize;
 
 use super::entries::Cut;
@@ -50,7 +51,7 @@ pub enum ReplayProgress {
 pub struct Replayed {
     /// The time of the archive's entities and files.
     pub time_ms: u64,
-    /// The time of its records. Below feature level 5, that is the time of the base.
+    /// It has all writes of records before this time, and may have later ones. Below feature level 5, that is the time of the base.
     pub records_ms: u64,
     /// The short id of the cluster.
     pub cluster: String,
@@ -112,12 +113,17 @@ impl Repository {
 
         let mut segments = self.segments(base.id.after, point.last.number, Some(base.previous));
         let (mut cut, mut unfinished) = (Cut::new(base.offsets, time_ms), Unfinished::default());
-        let mut records_ms = point.records_ms;
+        let (mut records_ms, mut watermark_ms, mut omitted_ms) = (None, point.records_ms, u64::MAX);
         while let Some((segment, runs)) = segments.try_next().await? {
             let header = &segment.header;
             rows.check_space(reserve)?;
             unfinished.add(markers_in(&runs)?);
             unfinished.forget_before(header.complete_ms.min(time_ms));
+            omitted_ms = omitted_ms.min(first_copy_after(&runs, time_ms));
+            // The time of a round's records holds only if none of its copies is left out.
+            if header.complete_ms < omitted_ms {
+                records_ms = records_ms.max(segment.records_at(header.complete_ms));
+            }
             for run in runs {
                 let bucket = run.bucket;
                 for (_, writes) in cut.select(run) {
@@ -128,16 +134,18 @@ impl Repository {
             report.segments += 1;
             progress(ReplayProgress::Segments(header.complete_ms.clamp(base_ms, time_ms)));
             if header.complete_ms >= time_ms {
-                records_ms = segment.records_at(time_ms);
+                watermark_ms = None;
                 break;
             }
         }
         drop(segments);
+        // The log has all later writes of records only if it had them when the base was saved.
+        let records_ms = extension.and(records_ms.max(watermark_ms));
+        report.records_ms = records_ms.map_or(base_ms, |ms| ms.min(time_ms).max(base_ms));
+        unfinished.note_records(report.records_ms, time_ms);
         if let Some(refusal) = unfinished.refusal(time_ms) {
             return Err(refusal);
         }
-        // The log has all later writes of records only if it had them when the base was saved.
-        report.records_ms = extension.and(records_ms).map_or(base_ms, |ms| ms.max(base_ms));
         (writer.began_ms, writer.records_ms) = (time_ms, Some(report.records_ms));
         Ok(Replayed { rows: rows.write(writer, time_ms, progress).await?, ..report })
     }
@@ -244,6 +252,13 @@ impl Rows {
         }
         Ok(writer.finish().await?)
     }
+}
+
+/// Returns the time of the first copy of records after `time_ms`, or `u64::MAX`.
+fn first_copy_after(runs: &[Run], time_ms: u64) -> u64 {
+    let later = runs.iter().flat_map(|run| &run.entries).filter(|entry| entry.time_ms > time_ms);
+    let copies = later.filter(|entry| entry.writes.as_ref().and_then(Writes::records).is_some());
+    copies.map(|entry| entry.time_ms).min().unwrap_or(u64::MAX)
 }
 
 fn prefixed(number: u32, bytes: &[u8]) -> Vec<u8> {

@@ -35,6 +35,9 @@ struct Span {
     /// The first time after the span.
     until_ms: u64,
     is_done: bool,
+    /// The time at which a restore finished with a backlog. The span lasts until the records have reached it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    backlog_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -48,16 +51,16 @@ impl Unfinished {
     pub(super) fn add(&mut self, markers: Markers) {
         for (at_ms, marker) in markers {
             match marker {
-                Marker::Restoring(keys) => {
-                    let job = Job::Restore(keys);
-                    self.0.push(Span { job, from_ms: at_ms, until_ms: u64::MAX, is_done: false });
-                }
-                // This also completes the interrupted restores before it.
+                Marker::Restoring(keys) => self.begin(Job::Restore(keys), at_ms, u64::MAX, false),
+                // These also complete the interrupted restores before them.
                 Marker::Restored => {
-                    for span in &mut self.0 {
-                        if matches!(span.job, Job::Restore(_)) && !span.is_done {
-                            (span.until_ms, span.is_done) = (at_ms, true);
-                        }
+                    for span in self.open_restores() {
+                        (span.until_ms, span.is_done) = (at_ms, true);
+                    }
+                }
+                Marker::RestoredWithBacklog => {
+                    for span in self.open_restores() {
+                        span.backlog_ms.get_or_insert(at_ms);
                     }
                 }
                 Marker::Flush { id, elapsed_ms, is_done } => {
@@ -66,11 +69,30 @@ impl Unfinished {
                     match self.0.iter_mut().rfind(|span| span.job == job) {
                         Some(span) if span.is_done => {}
                         Some(span) => (span.until_ms, span.is_done) = (until_ms, is_done),
-                        None => self.0.push(Span { job, from_ms, until_ms, is_done }),
+                        None => self.begin(job, from_ms, until_ms, is_done),
                     }
                 }
             }
         }
+    }
+
+    /// Notes that the data at `time_ms` has all writes of records before `records_ms`. Returns whether that completes a restore.
+    pub(super) fn note_records(&mut self, records_ms: u64, time_ms: u64) -> bool {
+        let mut is_changed = false;
+        for span in self.open_restores() {
+            if span.backlog_ms.is_some_and(|ms| ms <= records_ms) {
+                (span.until_ms, span.is_done, is_changed) = (time_ms, true, true);
+            }
+        }
+        is_changed
+    }
+
+    fn begin(&mut self, job: Job, from_ms: u64, until_ms: u64, is_done: bool) {
+        self.0.push(Span { job, from_ms, until_ms, is_done, backlog_ms: None });
+    }
+
+    fn open_restores(&mut self) -> impl Iterator<Item = &mut Span> {
+        self.0.iter_mut().filter(|span| matches!(span.job, Job::Restore(_)) && !span.is_done)
     }
 
     /// Drops the spans that no time from `time_ms` on needs. A recent one stays, so that its delayed markers are recognized.
@@ -92,8 +114,11 @@ impl Unfinished {
         let span = self.during(time_ms, time_ms).min_by_key(|span| span.from_ms)?;
         let job = if matches!(span.job, Job::Flush(_)) { "flush" } else { "replacing restore" };
         let before = time(span.from_ms.saturating_sub(1));
-        let spans =
-            format!("a {job} was unfinished then; for the data before it, use --until {before}");
+        let problem = match span.backlog_ms.is_some_and(|ms| ms <= time_ms) {
+            true => format!("the records of a {job} were still being copied then"),
+            false => format!("a {job} was unfinished then"),
+        };
+        let spans = format!("{problem}; for the data before it, use --until {before}");
         Some(ShippingError::OutsideSpan { time_ms, spans })
     }
 
@@ -119,5 +144,17 @@ mod tests {
         let times = [9, 10, 19, 20, 49, 50, 30_049, 30_050].into_iter();
         let refused = Vec::from_iter(times.filter(|ms| unfinished.refusal(*ms).is_some()));
         assert_eq!(refused, [10, 19, 50, 30_049]);
+    }
+
+    #[test]
+    fn a_restore_with_a_backlog_lasts_until_its_records_are_copied() {
+        let mut unfinished = Unfinished::default();
+        unfinished.add(vec![(10, Marker::Restoring(Loading::All))]);
+        assert!(!unfinished.note_records(15, 15));
+        unfinished.add(vec![(20, Marker::RestoredWithBacklog)]);
+        assert!(!unfinished.note_records(19, 30));
+        assert_eq!(unfinished.loading(30, 30), Some(Loading::All));
+        assert!(unfinished.note_records(20, 40));
+        assert_eq!([39, 40].map(|ms| unfinished.refusal(ms).is_some()), [true, false]);
     }
 }
