@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs_core::Key;
+use kvs_core::{Key, Result};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -49,6 +49,9 @@ pub(crate) trait DirtyRecords: Send + Sync {
         sink: &dyn RecordSink,
     ) -> BTreeMap<NodeId, Vec<Cursor>>;
 
+    /// Waits while the ring ships no records. It may return earlier.
+    async fn until_needed(&self);
+
     /// Clears this replica's keys before each cursor.
     async fn clear(&self, cursors: &[Cursor]);
 
@@ -61,6 +64,12 @@ pub(crate) trait DirtyRecords: Send + Sync {
 
     /// Returns `false` if this replica has given up dirty keys of `chain`, and `None` if it doesn't track that chain.
     fn is_complete(&self, chain: u64) -> Option<bool>;
+
+    /// Returns when this replica last gave up dirty keys of the current chain, unless it has resumed since.
+    fn given_up_at(&self) -> Option<Instant>;
+
+    /// Makes this replica complete again, because the keys that it gave up at that time have copies.
+    async fn resume(&self, given_up_at: Instant) -> Result<()>;
 
     /// Returns whether this node is a replica of `bucket` that has lost none of its dirty keys.
     fn is_intact(&self, layout: &Layout, bucket: Bucket) -> bool;

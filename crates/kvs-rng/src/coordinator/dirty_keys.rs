@@ -20,7 +20,7 @@ use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;
-use crate::replica::{DirtyPage, PAGE_BYTES_MAX};
+use crate::replica::{DirtyPage, PAGE_BYTES_MAX, ReplicaError};
 use crate::version::Versions;
 
 /// The maximum number of keys in a request or a response. The buckets of a request share it equally.
@@ -43,7 +43,7 @@ impl Coordinator {
             self.ask(node, message::DIRTY, &request).await?;
         let mut pages = Vec::with_capacity(responses.len());
         for (response, (bucket, _)) in responses.into_iter().zip(request.buckets) {
-            let Some(DirtyResponse { keys, cursor }) = response else {
+            let Some(DirtyResponse { keys, cursor, has_given_up }) = response else {
                 pages.push(None);
                 continue;
             };
@@ -52,7 +52,7 @@ impl Coordinator {
                 return Err(MessageError::new("a dirty key belongs to another bucket").into());
             }
             let keys = keys.into_iter().map(KeyMessage::read).collect::<Result<_, _>>()?;
-            pages.push(Some(DirtyPage { keys, cursor }));
+            pages.push(Some(DirtyPage { keys, cursor, has_given_up }));
         }
         Ok(pages)
     }
@@ -95,7 +95,7 @@ impl Coordinator {
     }
 
     /// Makes the keys that are dirty on `from` dirty here too, because this replica lacks or has lost its own. Returns `false` if
-    /// `from` can't read them.
+    /// `from` can't read them. If `from` has given up some, this replica lacks those too, and so gives up as well.
     pub(super) async fn adopt_dirty(
         &self,
         bucket: Bucket,
@@ -105,7 +105,16 @@ impl Coordinator {
         let mut next = 0;
         loop {
             let mut pages = self.dirty_at(from, layout, vec![(bucket, next)]).await?;
-            let Some(DirtyPage { keys, cursor }) = pages.pop().flatten() else { return Ok(false) };
+            let Some(DirtyPage { keys, cursor, has_given_up }) = pages.pop().flatten() else {
+                return Ok(false);
+            };
+            if has_given_up && let Some(chain) = layout.record_chain() {
+                let dirty = self.replica().dirty_keys();
+                dirty
+                    .give_up(chain, "its source has given them up")
+                    .await
+                    .map_err(ReplicaError::from)?;
+            }
             let _stay = self.stay(bucket, layout.records_since(bucket)).await?;
             self.replica().add_dirty(bucket, keys, None).await?;
             if !cursor.has_more {
@@ -134,9 +143,10 @@ impl Coordinator {
                 true => self.replica().dirty_keys().page(bucket, from, count).await.ok(),
                 false => None,
             };
-            responses.push(page.map(|DirtyPage { keys, cursor }| DirtyResponse {
+            responses.push(page.map(|DirtyPage { keys, cursor, has_given_up }| DirtyResponse {
                 keys: keys.iter().map(KeyMessage::from).collect(),
                 cursor,
+                has_given_up,
             }));
         }
         Ok(responses)

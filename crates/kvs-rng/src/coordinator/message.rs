@@ -282,6 +282,7 @@ pub(super) struct ReadManyRequest {
 pub(super) struct DirtyResponse {
     pub(super) keys: Vec<KeyMessage>,
     pub(super) cursor: Cursor,
+    pub(super) has_given_up: bool,
 }
 
 /// Items, and the key to resume after if there may be more.

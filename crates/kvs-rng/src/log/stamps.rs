@@ -200,6 +200,11 @@ fn is_near(stamp_ms: u64, now_ms: u64) -> bool {
 }
 
 impl Logs {
+    /// Returns `false` while writes are refused because their stamps might be wrong.
+    pub(crate) fn can_stamp(&self) -> bool {
+        self.driver.stamps.check_time().is_ok()
+    }
+
     /// Lets headers advance `clock`, which must be the clock of these logs. It starts with those that the last run has stored.
     pub(crate) async fn share_ring_time(&self, clock: Arc<SteadyClock>, jump: Jump) -> Result<()> {
         let stamps = &self.driver.stamps;

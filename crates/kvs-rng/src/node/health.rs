@@ -143,6 +143,12 @@ pub enum Unready {
         /// The members' names.
         members: Vec<String>,
     },
+    /// The ring has a continuous backup, and the node can't date its writes yet.
+    #[error(
+        "this node rejects writes to entities, because the continuous backup needs their time, and no majority of the \
+         nodes has agreed on the time yet; if this persists, correct the clocks or start the nodes that are down"
+    )]
+    TimeUnconfirmed,
 }
 
 fn remedy(error: &DbaError) -> &'static str {
@@ -164,6 +170,7 @@ impl From<Unready> for DbaError {
                 | Unready::DiskDamaged(_)
                 | Unready::AwaitsCopies { .. }
                 | Unready::Upgrading
+                | Unready::TimeUnconfirmed
                 | Unready::Ring(_)
                 | Unready::Entities { .. }
                 | Unready::CutOff { .. }
@@ -230,6 +237,7 @@ impl Health {
             self.check_split_cluster(),
             self.check_links().await,
             ring,
+            if self.logs.can_stamp() { Ok(()) } else { Err(Unready::TimeUnconfirmed) },
             self.check_entities(),
             self.check_caught_up(),
             if self.logs.is_held() { Err(Unready::Changing) } else { Ok(()) },

@@ -36,14 +36,11 @@ impl Node {
         Ok(())
     }
 
-    /// Returns the number of this node's records that wait for a copy in the logs. A record counts once for each change.
-    pub fn dirty_keys(&self) -> u64 {
-        self.replica.dirty_keys().count()
-    }
-
-    /// Sets the number of [dirty keys](Self::dirty_keys) beyond which this node gives them up, which ends the chain.
-    pub fn limit_dirty_keys(&self, limit: u64) {
-        self.replica.dirty_keys().set_limit(limit);
+    /// Drops the keys of this node's records that wait for a copy in the logs, as if there were too many. For fault injection.
+    #[boxed]
+    pub async fn give_up_dirty_keys(&self) -> kvs_core::Result<()> {
+        let Some(chain) = self.layout().and_then(|it| it.record_chain()) else { return Ok(()) };
+        self.replica.dirty_keys().give_up(chain, "on request").await
     }
 
     /// Waits until the live members enforce this node's state, and have finished the writes that they accepted before.

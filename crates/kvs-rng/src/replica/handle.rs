@@ -57,8 +57,6 @@ pub(super) struct Inner {
     pub(super) ended: Ended,
     pub(super) removal: Removal,
     pub(super) dirty: Arc<DirtyKeys>,
-    /// Whether the node has replaced one with a lost disk during this run.
-    pub(super) is_replacement: AtomicBool,
 }
 
 impl Replica {
@@ -113,7 +111,6 @@ impl Replica {
             ended: Ended::default(),
             removal: Removal::default(),
             dirty,
-            is_replacement: AtomicBool::default(),
         };
         Ok(Self { inner: Arc::new(inner) })
     }
@@ -203,7 +200,7 @@ impl Replica {
     /// [all buckets are repaired](Self::recovered_all). The marker is synced. Call this before the node counts towards
     /// any quorum.
     pub async fn begin_with_nothing(&self) -> Result<(), DbaError> {
-        self.inner.is_replacement.store(true, Ordering::Relaxed);
+        self.inner.joining.set_replacement(true).await?;
         self.inner.start.begin_with_nothing().await
     }
 
@@ -219,7 +216,11 @@ impl Replica {
 
     /// Like [`recovered_all`](Self::recovered_all), unless the number of [resets](Self::resets) has changed.
     pub(crate) async fn recovered_all_since(&self, resets: u64) -> Result<(), ReplicaError> {
-        Ok(self.inner.start.all_repaired(resets).await?)
+        self.inner.start.all_repaired(resets).await?;
+        if self.condition() == Condition::Clean {
+            self.inner.joining.set_replacement(false).await?;
+        }
+        Ok(())
     }
 
     /// Closes the replica: rejects new writes, waits for running ones, and syncs a clean shutdown to disk unless

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
@@ -23,6 +23,7 @@ use crate::hash::Bucket;
 
 const WHAT: &str = "counter of dropped writes";
 const NAME: &[u8] = b"replica/forgotten";
+const REPLACEMENT: &[u8] = b"replica/replacement";
 
 /// The incoming buckets, and the counter up to which writes were dropped.
 pub(super) struct Joining {
@@ -31,6 +32,8 @@ pub(super) struct Joining {
     buckets: Mutex<BTreeSet<Bucket>>,
     /// Some of this node's writes up to this counter were dropped by a rebalance or GC, or lost.
     forgotten: AtomicU64,
+    /// Whether this node replaces one that lost its disk, and is still recovering.
+    is_replacement: AtomicBool,
 }
 
 impl Joining {
@@ -49,7 +52,20 @@ impl Joining {
             forgotten = lost;
             writes.stored(&key(), Some(&rows::number(lost)));
         }
-        Ok(Self { raw, buckets: Mutex::default(), forgotten: AtomicU64::new(forgotten) })
+        let is_replacement = lost.is_some() && raw.get(replacement_key()).await?.is_some();
+        let (forgotten, is_replacement) = (forgotten.into(), is_replacement.into());
+        Ok(Self { raw, buckets: Mutex::default(), forgotten, is_replacement })
+    }
+
+    /// Durably records whether this node is a replacement that is still recovering.
+    pub(super) async fn set_replacement(&self, is_replacement: bool) -> Result<()> {
+        if self.is_replacement.load(Ordering::Relaxed) != is_replacement {
+            let mut writes = WriteSet::default();
+            writes.stored(&replacement_key(), is_replacement.then_some(&rows::number(1)[..]));
+            self.raw.write(writes).await?;
+            self.is_replacement.store(is_replacement, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     /// Returns whether this node must still pull a bucket.
@@ -133,10 +149,14 @@ impl Replica {
     /// Returns whether this node is pulling all of a bucket, because the bucket is new here or the disk is.
     pub(crate) fn is_filling(&self, bucket: Bucket) -> bool {
         self.is_joining(bucket)
-            || self.inner().is_replacement.load(Ordering::Relaxed) && !self.is_whole(bucket)
+            || self.inner().joining.is_replacement.load(Ordering::Relaxed) && !self.is_whole(bucket)
     }
 }
 
 fn key() -> Vec<u8> {
     [&[RowKind::Meta as u8], NAME].concat()
+}
+
+fn replacement_key() -> Vec<u8> {
+    [&[RowKind::Meta as u8], REPLACEMENT].concat()
 }

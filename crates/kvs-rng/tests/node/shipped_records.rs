@@ -1,13 +1,18 @@
 //! Records reach a continuous backup through the logs.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_core::testing::SkewedClock;
 use kvs_core::{Batch, CallOptions, Dba, Key};
 use kvs_rng::layout::Shipping;
 use kvs_rng::log::shipping::{Marker, Offsets, RoundError, ShippedEntry, for_each_record};
+use kvs_rng::node::Unready;
 
-use crate::support::{Machine, cluster, cluster_with, config, key, until, until_all, write_keys};
+use crate::support::{
+    Machine, cluster, cluster_with, config, key, kill_all, until, until_all, write_keys,
+};
 
 const KEYS: usize = 20;
 
@@ -121,8 +126,11 @@ async fn records_are_copied_without_a_request_and_with_a_node_down() {
     let mut machines = cluster(3, (3, 2, 2)).await;
     let mut backup = Backup::begin(&machines).await;
     write_keys(&machines, KEYS, "old").await;
-    until_all("no key is dirty", &machines, async |it| it.node().dirty_keys() == 0).await;
-    backup.round(&machines[0]).await;
+    until("all records are copied", async || {
+        backup.round(&machines[0]).await;
+        backup.records.len() == KEYS
+    })
+    .await;
     backup.assert_has("old");
 
     write_keys(&machines, KEYS, "new").await;
@@ -174,23 +182,59 @@ async fn a_stopped_primary_and_a_restore_copy_their_records() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn too_many_dirty_keys_end_the_chain() {
+async fn the_chain_ends_if_the_only_replica_gives_up() {
     let machines = cluster(1, (1, 1, 1)).await;
     let node = machines[0].node();
     Backup::begin(&machines).await;
-    node.limit_dirty_keys(0);
-    until("the node gives up", async || {
-        machines[0].put("a", "1").await;
-        until("the key is copied or dropped", async || node.dirty_keys() == 0).await;
-        matches!(node.logs().copy_records().await, Err(RoundError::Gap(_)))
-    })
-    .await;
+    node.give_up_dirty_keys().await.unwrap();
+    assert!(matches!(node.logs().copy_records().await, Err(RoundError::Gap(_))));
 
-    node.limit_dirty_keys(u64::MAX);
     let mut backup = Backup::begin(&machines).await;
     write_keys(&machines, KEYS, "new").await;
     backup.ship(&machines[0]).await;
     backup.assert_has("new");
+}
+
+/// Runs on one thread, so that the log can be captured.
+#[tokio::test]
+async fn the_other_replicas_cover_for_one_that_gives_up() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let writer = Arc::new(log.reopen().unwrap());
+    let writing = tracing_subscriber::fmt().with_ansi(false).with_writer(writer).finish();
+    let _writing = tracing::subscriber::set_default(writing);
+    let machines = cluster(3, (3, 2, 2)).await;
+    let mut backup = Backup::begin(&machines).await;
+    write_keys(&machines, KEYS, "old").await;
+    machines[2].node().give_up_dirty_keys().await.unwrap();
+    backup.ship(&machines[0]).await;
+    backup.assert_has("old");
+
+    until("the replica counts again", async || {
+        std::fs::read_to_string(log.path()).unwrap().contains("the records that this node gave up")
+    })
+    .await;
+    write_keys(&machines, KEYS, "new").await;
+    machines[1].node().give_up_dirty_keys().await.unwrap();
+    backup.ship(&machines[0]).await;
+    backup.assert_has("new");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_cannot_date_its_writes_is_not_ready() {
+    let (mut machines, clock) = (cluster(2, (2, 2, 2)).await, Arc::<SkewedClock>::default());
+    Backup::begin(&machines).await;
+    kill_all(&mut machines).await;
+    clock.skew(-3_600_000);
+    machines[1].config.env.clock = clock.clone();
+    for machine in &mut machines {
+        machine.restart().await;
+    }
+    let is_unconfirmed = async |machine: &Machine| {
+        machine.node().problems().await.iter().any(|it| matches!(it, Unready::TimeUnconfirmed))
+    };
+    assert!(is_unconfirmed(&machines[0]).await && is_unconfirmed(&machines[1]).await);
+    clock.skew(0);
+    until_all("the clocks agree", &machines, async |it| !is_unconfirmed(it).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

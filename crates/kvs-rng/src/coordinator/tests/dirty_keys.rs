@@ -125,8 +125,16 @@ async fn keys_are_dirty_only_while_the_ring_ships_at_level_5() {
     let off = shipping(&cluster.layout, false);
     cluster.enter(off).await;
     cluster.write_on(&[0, 1, 2], "a", Write::put("", "3")).await;
-    cluster.dirty(0).clean_up_once().await.unwrap();
+    cluster.dirty(0).clean_up_once(u64::MAX).await.unwrap();
     assert_eq!((cluster.dirty_counts(), cluster.has_dirty_rows(0).await), ([0; 3], false));
+
+    // The background tasks sleep until the next layout.
+    let dirty = cluster.dirty(0).clone();
+    let mut needed = Box::pin(dirty.until_needed());
+    assert!(tokio::time::timeout(PATIENCE, &mut needed).await.is_err());
+    let on = shipping(&cluster.layout, true);
+    cluster.enter(on).await;
+    tokio::time::timeout(PATIENCE, needed).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -172,6 +180,22 @@ async fn a_copy_needs_a_quorum_and_clears_only_its_sources() {
     let bucket = cluster.layout.bucket_of(b"a");
     cluster.coordinator(0).pull_bucket(bucket, &cluster.layout, cluster.ids[1]).await.unwrap();
     assert_eq!(cluster.dirty_counts(), [1, 0, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_replica_is_awaited_only_if_the_quorum_needs_it() {
+    let cluster = Cluster::shipping("3,2,2").await;
+    let (delay, began) = (cluster.gather_timeout / 2, Instant::now());
+    cluster.write_on(&[0, 1, 2], "a", Write::put("", "1")).await;
+    cluster.link(0, 2, Link::Slow(delay));
+    assert_eq!(cluster.copy().await, [state("a", Some("1"))]);
+    assert!(began.elapsed() < delay);
+    assert_eq!(cluster.dirty_counts(), [0, 0, 1]);
+
+    cluster.coordinator(1).replica().begin_with_nothing().await.unwrap();
+    cluster.write_on(&[0, 1, 2], "a", Write::put("", "2")).await;
+    assert_eq!(cluster.copy().await, [state("a", Some("2"))]);
+    assert_eq!(cluster.dirty_counts(), [0; 3]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -241,10 +265,9 @@ async fn dirty_keys_survive_a_restart_and_ignore_a_cursor_from_before_it() {
 #[tokio::test(start_paused = true)]
 async fn too_many_dirty_keys_are_given_up_for_one_chain() {
     let mut cluster = Cluster::shipping("3,2,2").await;
-    cluster.dirty(0).set_limit(1);
     for is_complete in [true, false] {
         cluster.write_on(&[0], "a", Write::put("", "1")).await;
-        cluster.dirty(0).clean_up_once().await.unwrap();
+        cluster.dirty(0).clean_up_once(1).await.unwrap();
         assert_eq!(cluster.dirty(0).is_complete(1), Some(is_complete));
         assert_eq!(cluster.has_dirty_rows(0).await, is_complete);
     }
@@ -253,6 +276,40 @@ async fn too_many_dirty_keys_are_given_up_for_one_chain() {
     let next = shipping(&cluster.layout, true);
     cluster.enter(next).await;
     assert_eq!([1, 2].map(|chain| cluster.dirty(0).is_complete(chain)), [None, Some(true)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_resumes_only_after_its_latest_loss() {
+    let mut cluster = Cluster::shipping("3,2,2").await;
+    let dirty = cluster.dirty(0).clone();
+    dirty.give_up(1, "first").await.unwrap();
+    let first = dirty.given_up_at().unwrap();
+    tokio::time::advance(Duration::from_secs(1)).await;
+    dirty.give_up(1, "second").await.unwrap();
+    dirty.resume(first).await.unwrap();
+    assert_eq!(dirty.is_complete(1), Some(false));
+
+    // A replica that adopts its keys lacks the same ones.
+    let (bucket, replacement) = (cluster.layout.bucket_of(b"a"), cluster.coordinator(1));
+    replacement.replica().begin_with_nothing().await.unwrap();
+    replacement.pull_bucket(bucket, &cluster.layout, cluster.ids[0]).await.unwrap();
+    assert_eq!(cluster.dirty(1).is_complete(1), Some(false));
+
+    dirty.resume(dirty.given_up_at().unwrap()).await.unwrap();
+    cluster.restart(0).await;
+    assert_eq!(cluster.dirty(0).is_complete(1), Some(true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replacement_that_restarts_ships_nothing_again() {
+    let mut cluster = Cluster::shipping("3,2,2").await;
+    cluster.write_on(&[0, 1], "a", Write::put("", "1")).await;
+    assert_eq!(cluster.copy().await.len(), 1);
+    cluster.coordinator(2).replica().begin_with_nothing().await.unwrap();
+    cluster.restart(2).await;
+    let (bucket, replacement) = (cluster.layout.bucket_of(b"a"), cluster.coordinator(2));
+    let pulled = replacement.pull_bucket(bucket, &cluster.layout, cluster.ids[0]).await.unwrap();
+    assert_eq!((pulled.rows, cluster.dirty_counts()), (1, [0; 3]));
 }
 
 #[tokio::test(start_paused = true)]

@@ -59,7 +59,7 @@ pub(super) enum Backlog {
     /// For each bucket, how many milliseconds before the request its oldest key became dirty, or 0 if none did. The buckets in which
     /// the member can't tell are left out.
     Ages(BTreeMap<Bucket, u64>),
-    /// The member has dropped keys that the chain needs.
+    /// The member has dropped keys that may still need a copy, so it can't tell.
     GivenUp,
 }
 

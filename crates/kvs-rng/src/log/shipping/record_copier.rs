@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures_util::future::{join_all, join3};
+use futures_util::future::{join_all, join4};
 use kvs_core::Result;
 use kvs_core::env::Background;
 use parking_lot::Mutex;
@@ -117,7 +117,8 @@ impl Logs {
         let _ = self.copier.records.set(records.clone());
         let logs = self.clone();
         Background::run(async move {
-            join3(logs.copy_queued(&*records), logs.own_queued(), logs.watch_dirty(&*records))
+            let (copying, owning) = (logs.copy_queued(&*records), logs.own_queued());
+            join4(copying, owning, logs.watch_dirty(&*records), logs.watch_given_up(&*records))
                 .await;
         })
     }
@@ -130,6 +131,7 @@ impl Logs {
     /// Asks for copies of this replica's older dirty keys, forever.
     async fn watch_dirty(&self, dirty: &dyn DirtyRecords) {
         loop {
+            dirty.until_needed().await;
             sleep(PERIOD).await;
             if let Some(time) = Instant::now().checked_sub(AGE_MIN) {
                 let buckets = Vec::from_iter(dirty.older_than(time).into_keys());

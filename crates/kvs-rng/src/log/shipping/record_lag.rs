@@ -5,13 +5,15 @@
 //!
 //! The stamp of a copy travels with the request that clears its keys, and then with the member's report. The next round of the
 //! node that has asked therefore includes the copy.
+//!
+//! A replica that has given up dirty keys can't tell. It counts again once the others are up to date as of a later time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kvs_core::Result;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::message::{Backlog, Request};
 use super::round::RoundError;
@@ -26,6 +28,10 @@ const DRAIN_MAX: Duration = Duration::from_millis(700);
 const REPLY_MAX: Duration = Duration::from_secs(1);
 /// How soon a waiting member repeats its requests for copies.
 const REPEAT: Duration = Duration::from_millis(100);
+/// How often a replica that has given up dirty keys checks whether they have copies.
+const RESUME_PERIOD: Duration = Duration::from_secs(1);
+/// How long after a replica has stored a write its coordinator may acknowledge it.
+const WRITE_MAX: Duration = Duration::from_secs(3);
 
 /// The ages that each member has reported.
 type Ages = BTreeMap<NodeId, BTreeMap<Bucket, u64>>;
@@ -41,23 +47,38 @@ impl Logs {
         for node in self.live_members() {
             calls.push(async move { (node, self.call_node::<Backlog>(node, request).await) });
         }
-        let (mut ages, mut lag_ms) = (Ages::new(), None);
+        let (mut ages, mut given_up, mut lag_ms) = (Ages::new(), BTreeSet::new(), None);
         while lag_ms != Some(0)
             && let Ok(Some((node, reply))) = timeout_at(until, calls.next()).await
         {
             match reply {
                 Ok(Backlog::Ages(reported)) => _ = ages.insert(node, reported),
                 Ok(Backlog::GivenUp) => {
-                    let name = layout.member(node).map_or("a node", |member| member.name.as_str());
-                    return Err(RoundError::Gap(format!(
-                        "{name} has lost track of the records that were waiting for the backup"
-                    )));
+                    given_up.insert(node);
+                    check_coverage(&layout, &given_up)?;
                 }
                 Err(_) => continue,
             }
             lag_ms = oldest_ms(&layout, &ages);
         }
         Ok(lag_ms)
+    }
+
+    /// Makes this replica count again whenever the keys that it has given up have copies. Never returns.
+    pub(super) async fn watch_given_up(&self, dirty: &dyn DirtyRecords) {
+        loop {
+            dirty.until_needed().await;
+            sleep(RESUME_PERIOD).await;
+            let Some(given_up_at) = dirty.given_up_at() else { continue };
+            let allowed_lag = given_up_at.elapsed().checked_sub(self.driver.stretch(WRITE_MAX));
+            let Some(allowed_lag) = allowed_lag else { continue };
+            let Ok(Some(lag_ms)) = self.record_lag_ms().await else { continue };
+            if Duration::from_millis(lag_ms) <= allowed_lag
+                && let Err(error) = dirty.resume(given_up_at).await
+            {
+                tracing::debug!(%error, "could not resume tracking dirty keys; will retry");
+            }
+        }
     }
 
     /// Handles [`Request::Drain`].
@@ -101,6 +122,21 @@ impl Logs {
     }
 }
 
+/// Fails if a write may have been dirty only on replicas that have `given_up`.
+fn check_coverage(layout: &Layout, given_up: &BTreeSet<NodeId>) -> Result<(), RoundError> {
+    let is_covered =
+        |bucket| layout.needed_to_find_writes(bucket).are_met(|node| !given_up.contains(&node));
+    if layout.buckets().all(is_covered) {
+        return Ok(());
+    }
+    let name = |node: &NodeId| layout.member(*node).map_or("a node", |it| it.name.as_str());
+    let names = Vec::from_iter(given_up.iter().map(name)).join(" and ");
+    let verb = if given_up.len() == 1 { "has" } else { "have" };
+    Err(RoundError::Gap(format!(
+        "{names} {verb} lost track of the records that were waiting for the backup"
+    )))
+}
+
 /// Returns the greatest age that an acknowledged write without a copy may have, or `None` if too few replicas have reported one.
 fn oldest_ms(layout: &Layout, ages: &Ages) -> Option<u64> {
     layout.buckets().try_fold(0, |oldest_ms: u64, bucket| {
@@ -135,6 +171,17 @@ mod tests {
             };
             let ages: Ages = (0..).zip(reports).map(report).collect();
             assert_eq!(oldest_ms(&layout, &ages), expected, "{quorum} {reports:?}");
+        }
+    }
+
+    #[test]
+    fn there_is_a_gap_once_a_write_quorum_has_given_up() {
+        for (quorum, count, is_gap) in
+            [("3,2,2", 1, false), ("3,2,2", 2, true), ("3,3,1", 2, false), ("3,1,3", 1, true)]
+        {
+            let layout = ring_of(3, 4, quorum.parse().unwrap());
+            let given_up = BTreeSet::from_iter((0..count).map(|number| node(number).id));
+            assert_eq!(check_coverage(&layout, &given_up).is_err(), is_gap, "{quorum} {count}");
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_core::engine::WriteSet;
@@ -11,54 +10,30 @@ use tokio::task::yield_now;
 use tokio::time::sleep;
 
 use super::{DirtyKeys, format};
-use crate::replica::rows;
 
+/// The number of dirty keys beyond which a node gives them up. A key counts once for each change.
+const DIRTY_KEYS_MAX: u64 = 10_000_000;
 /// The interval between two checks.
 const PERIOD: Duration = Duration::from_millis(500);
 /// The number of rows in one deletion.
 const PAGE_ROWS: usize = 4_096;
 
 impl DirtyKeys {
-    /// Sets the number of dirty keys beyond which they are given up.
-    pub(crate) fn set_limit(&self, limit: u64) {
-        self.limit.store(limit, Ordering::Relaxed);
-    }
-
-    /// Returns whether this replica has all its dirty keys of `chain`, or `None` if it doesn't track that chain.
-    pub(crate) fn is_complete(&self, chain: u64) -> Option<bool> {
-        let state = self.state.lock();
-        (state.chain == Some(chain)).then_some(state.given_up != Some(chain))
-    }
-
-    /// Durably records that `chain` can't be continued, and drops all dirty keys.
-    pub(crate) async fn give_up(&self, chain: u64, reason: &str) -> Result<()> {
-        let mut writes = WriteSet::default();
-        writes.stored(&format::given_up_key(), Some(&rows::number(chain)));
-        self.store.vital().raw().write(writes).await?;
-        tracing::error!(node = %self.node, reason, "gave up the records that wait for the continuous backup");
-        let mut state = self.state.lock();
-        state.given_up = state.given_up.max(Some(chain));
-        // The keys of a later chain must stay.
-        if state.chain == Some(chain) {
-            state.discard(|_| true);
-        }
-        Ok(())
-    }
-
     /// Enforces the limit and deletes dropped rows, until the future is dropped.
     pub(crate) async fn clean_up(self: Arc<Self>) {
         loop {
+            self.until_needed().await;
             sleep(PERIOD).await;
-            if let Err(error) = self.clean_up_once().await {
+            if let Err(error) = self.clean_up_once(DIRTY_KEYS_MAX).await {
                 tracing::debug!(node = %self.node, %error, "could not clean up dirty keys; will retry");
             }
         }
     }
 
-    pub(crate) async fn clean_up_once(&self) -> Result<()> {
+    pub(crate) async fn clean_up_once(&self, limit: u64) -> Result<()> {
         let chain = self.state.lock().chain;
         if let Some(chain) = chain
-            && self.count() > self.limit.load(Ordering::Relaxed)
+            && self.count() > limit
         {
             self.give_up(chain, "there are too many").await?;
         }

@@ -15,12 +15,13 @@
 
 mod cleanup;
 mod format;
+mod give_up;
 mod queue;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_core::engine::WriteSet;
 use kvs_core::env::uncancelled;
@@ -40,9 +41,6 @@ use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::version::Versions;
 use queue::Queue;
-
-/// The default for the number of dirty keys beyond which a node gives them up. A key counts once for each change.
-const DIRTY_KEYS_MAX: u64 = 10_000_000;
 
 /// Which keys of a write become dirty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +63,8 @@ impl Dirtied {
 pub(crate) struct DirtyPage {
     pub(crate) keys: Vec<Key>,
     pub(crate) cursor: Cursor,
+    /// Whether the replica has dropped keys that may still need a copy.
+    pub(crate) has_given_up: bool,
 }
 
 /// The dirty keys of one replica.
@@ -74,8 +74,11 @@ pub(crate) struct DirtyKeys {
     run: u64,
     /// Whether there is a chain. Writes read this without a lock.
     is_on: AtomicBool,
-    limit: AtomicU64,
     state: Mutex<State>,
+    /// Held while the stored chain of the given-up keys changes.
+    giving_up: tokio::sync::Mutex<()>,
+    /// Notified for each layout.
+    followed: Notify,
     /// Notified when keys are cleared.
     pub(crate) cleared: Notify,
 }
@@ -84,8 +87,8 @@ pub(crate) struct DirtyKeys {
 struct State {
     /// The chain for which keys become dirty.
     chain: Option<u64>,
-    /// The last chain whose dirty keys were given up.
-    given_up: Option<u64>,
+    /// The last chain whose dirty keys were given up, and when. After a restart, that is the time of the start.
+    given_up: Option<(u64, Instant)>,
     /// Whether the queues were read from the store.
     is_loaded: bool,
     /// Whether the store may have rows that are in no queue.
@@ -110,8 +113,9 @@ impl DirtyKeys {
             node,
             run,
             is_on: AtomicBool::new(false),
-            limit: AtomicU64::new(DIRTY_KEYS_MAX),
             state: Mutex::new(State { has_garbage: true, ..State::default() }),
+            giving_up: tokio::sync::Mutex::new(()),
+            followed: Notify::new(),
             cleared: Notify::new(),
         }
     }
@@ -122,7 +126,7 @@ impl DirtyKeys {
         let Some(chain) = layout.record_chain().filter(|_| !is_loaded) else { return Ok(()) };
         let given_up = self.store.raw().get(format::given_up_key()).await?;
         let given_up = given_up.map(|it| rows::read_number("chain", &it)).transpose()?;
-        self.state.lock().given_up = given_up;
+        self.state.lock().given_up = given_up.map(|chain| (chain, Instant::now()));
         let queues = match self.stored_queues().await {
             // Without other replicas, the store can't be repaired before the node starts.
             Err(error) if error.is_damage() && layout.copies() == 1 => {
@@ -160,6 +164,19 @@ impl DirtyKeys {
         self.is_on.store(chain.is_some(), Ordering::Release);
         state.chain = chain;
         state.discard(|bucket| chain.is_none() || !layout.replicas(bucket).contains(&self.node));
+        self.followed.notify_waiters();
+    }
+
+    /// Waits for the next layout if there is neither a chain nor garbage.
+    pub(crate) async fn until_needed(&self) {
+        let followed = self.followed.notified();
+        let is_idle = {
+            let state = self.state.lock();
+            state.chain.is_none() && !state.has_garbage
+        };
+        if is_idle {
+            followed.await;
+        }
     }
 
     pub(super) fn is_on(&self) -> bool {
@@ -204,7 +221,8 @@ impl DirtyKeys {
         let rows = (numbers.end - numbers.start) as usize;
         let rows = raw.scan_once(range, Order::Ascending, rows, usize::MAX).await?;
         let keys = rows.iter().map(|row| format::read_value(&row.value)).collect::<Result<_>>()?;
-        Ok(DirtyPage { keys, cursor: Cursor { bucket, run: self.run, end: numbers.end, has_more } })
+        let cursor = Cursor { bucket, run: self.run, end: numbers.end, has_more };
+        Ok(DirtyPage { keys, cursor, has_given_up: self.given_up_at().is_some() })
     }
 
     /// Removes the keys before each cursor, because their copies are committed.
