@@ -354,7 +354,7 @@ pub enum DbaError {
 
     /// The cluster is a standby, or a primary that has stopped its writes for one. Not applied; not retryable on this cluster.
     #[error(
-        "this cluster is a read-only standby, or has stopped its writes for one; write to the current primary, or see `kvs dump status`; nothing was changed"
+        "this cluster is a read-only standby; write to the primary, or promote this cluster with `kvs dump promote`; if it was the primary, see `kvs dump status`; nothing was changed"
     )]
     Standby,
 
