@@ -23,6 +23,7 @@ use super::entries::{Offset, Offsets, Run};
 use super::message::{Fetched, LogEnd, Request, Rest, Wanted};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
+use crate::layout::Layout;
 use crate::log::entry::Position;
 use crate::log::tails::lowest_complete;
 use crate::log::{Logs, error};
@@ -58,8 +59,7 @@ pub struct Round {
     pub until_ms: u64,
     /// The last entries that were returned, by this round or by earlier ones.
     pub offsets: Offsets,
-    /// Whether the round only finds the offsets at which a new chain starts.
-    is_first: bool,
+    goal: Goal,
     /// The members to ask next.
     members: Vec<NodeId>,
     pending: BTreeMap<Bucket, Pending>,
@@ -67,6 +67,17 @@ pub struct Round {
     plan: BTreeMap<NodeId, Vec<Bucket>>,
     polls: usize,
     progressed: Instant,
+}
+
+/// What a round is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Goal {
+    /// It only finds the offsets at which a new chain starts.
+    Start,
+    /// It only checks that the logs reach the shipped offsets.
+    Comparison,
+    /// It collects the entries.
+    Entries,
 }
 
 /// A bucket that may have more entries.
@@ -98,31 +109,46 @@ impl Logs {
             );
         }
         if !stamps.is_plausible(complete_ms) {
+            // A machine that was rolled back may have the old time too, so its logs are compared first.
+            let (offsets, members) = (shipped.unwrap_or_default(), self.live_members());
+            Round::new(self, &layout, Goal::Comparison, offsets, members).next_runs().await?;
             return Err(RoundError::Gap("the ring's time has gone back".to_owned()));
         }
         let until_ms = stamps.next().max(complete_ms + 1);
         stamps.observe(until_ms + 1);
-        let (is_first, offsets) = (shipped.is_none(), shipped.unwrap_or_default());
+        let goal = if shipped.is_some() { Goal::Entries } else { Goal::Start };
+        let offsets = shipped.unwrap_or_default();
         let release = Request::Release { chain, shipped: offsets.clone(), complete_ms };
         let members =
             self.call_all::<()>(&self.live_members(), &release).await.into_keys().collect();
-        let pending = Pending { time_ms: complete_ms + 1, ..Pending::default() };
-        Ok(Round {
-            logs: self.clone(),
-            chain,
-            until_ms,
-            offsets,
-            is_first,
-            members,
-            pending: layout.buckets().map(|bucket| (bucket, pending.clone())).collect(),
-            plan: BTreeMap::new(),
-            polls: 0,
-            progressed: Instant::now(),
-        })
+        let mut round = Round { until_ms, ..Round::new(self, &layout, goal, offsets, members) };
+        round.pending.values_mut().for_each(|pending| pending.time_ms = complete_ms + 1);
+        Ok(round)
     }
 }
 
 impl Round {
+    fn new(
+        logs: &Logs,
+        layout: &Layout,
+        goal: Goal,
+        offsets: Offsets,
+        members: Vec<NodeId>,
+    ) -> Self {
+        Self {
+            logs: logs.clone(),
+            chain: layout.shipping().chain,
+            until_ms: 0,
+            offsets,
+            goal,
+            members,
+            pending: layout.buckets().map(|bucket| (bucket, Pending::default())).collect(),
+            plan: BTreeMap::new(),
+            polls: 0,
+            progressed: Instant::now(),
+        }
+    }
+
     /// Returns whether all entries have been returned.
     pub fn is_complete(&self) -> bool {
         self.pending.is_empty()
@@ -198,13 +224,13 @@ impl Round {
         upto: Position,
         mut ends: Vec<(NodeId, LogEnd)>,
     ) -> Result<(), RoundError> {
-        if self.is_first {
+        if self.goal == Goal::Start {
             let commit = ends.iter().map(|(_, end)| end.commit).max();
             self.offsets.set(bucket, commit.unwrap_or_default().into());
         } else if !Offset::from(upto).may_follow(self.offsets.get(bucket)) {
             return Err(RoundError::Diverged(bucket));
         }
-        let is_done = self.is_first || Offset::from(upto) == self.offsets.get(bucket);
+        let is_done = self.goal != Goal::Entries || Offset::from(upto) == self.offsets.get(bucket);
         let Some(Pending { lacking, .. }) = self.pending.get(&bucket).filter(|_| !is_done) else {
             self.pending.remove(&bucket);
             return Ok(());
