@@ -19,7 +19,7 @@ use crate::error::Result;
 pub struct Summary {
     /// When the backup began, in milliseconds since 1970 UTC. Archives of older releases don't record it.
     pub taken_ms: Option<u64>,
-    /// In an archive that was replayed from a continuous backup, the earlier time of its records, which have no log.
+    /// In an archive that was replayed from a continuous backup, the time of its records, which may be earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub records_ms: Option<u64>,
     /// The number of rows of all kinds.

@@ -62,7 +62,8 @@ pub(crate) struct SwitchArgs {
 /// Make a primary accept writes again after an unfinished `kvs dump switch`; needs --connect
 #[derive(Debug, Args)]
 pub(crate) struct ResumeArgs {
-    /// Resume even though a standby has been promoted. Stop that cluster first: the writes of two clusters can't be merged
+    /// Resume even if a standby has been promoted, or the backup is unreachable. Stop a promoted cluster first: the writes of two
+    /// clusters can't be merged
     #[arg(long)]
     pub(crate) force: bool,
 }

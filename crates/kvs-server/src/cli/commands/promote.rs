@@ -90,7 +90,7 @@ pub(super) async fn promote(
 pub(super) fn fence_note(fence: Fence) -> &'static str {
     match fence {
         Fence::Recorded => {
-            "the old primary will refuse writes once it sees this promotion at the backup's location, if it has feature level 5. Until then, keep the old primary from taking writes: they no longer reach this cluster"
+            "the old primary will refuse writes once it sees this promotion at the backup's location. Until then, keep the old primary from taking writes: they no longer reach this cluster"
         }
         Fence::Pending => {
             "the old primary will NOT refuse writes yet, because the backup's location is unreachable or read-only; this cluster keeps trying to record the promotion there. You must keep the old primary from taking writes: stop its nodes, or cut its clients off"

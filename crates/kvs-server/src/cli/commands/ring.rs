@@ -216,12 +216,12 @@ async fn upgrade(connect: &ConnectArgs, out: &mut Output) -> Result {
     server.upgrade_ring().await?;
     let status = ask_status(&server).await?;
     let level = status.get("level").cloned().unwrap_or_default();
-    // The primary doesn't know its standbys, and a standby doesn't know the primary's level.
+    // A standby with read-only credentials is unknown to the primary.
     let mut jobs = status.get("jobs").and_then(Value::as_array).into_iter().flatten();
     if jobs.any(|job| job.get("kind").and_then(Value::as_str) == Some("shipping")) {
         let warning = format!(
-            "warning: if a standby follows this ring's backup, raise it to feature level {level} too, before you add an \
-             index or promote it. An older release misreads the newer data, and can corrupt it after a promotion"
+            "warning: if a standby follows this ring's backup, raise it to feature level {level} too. Until then, it \
+             stops following"
         );
         note(&warning, out.is_json());
     }

@@ -81,16 +81,17 @@ pub struct RestorePoint {
     pub time_ms: u64,
     /// The span that has the time.
     pub span: Span,
-    /// The fork that the operator must be told about, if there is one.
+    /// The fork or promotion that the operator must be told about, if there is one.
     pub warning: Option<String>,
     /// Whether the records are those of the base, as they are below feature level 5.
     pub has_old_records: bool,
+    /// The latest time that the records can have. It is `None` below feature level 5.
+    pub records_ms: Option<u64>,
     pub(super) base: BaseId,
     /// The bases to fall back on, in order.
     pub(super) older_bases: Vec<BaseId>,
-    /// The chain's last intact segment, and the time of the records if `time_ms` is later than that segment.
+    /// The chain's last intact segment.
     pub(super) last: SegmentId,
-    pub(super) records_ms: Option<u64>,
 }
 
 impl RestorePoint {
@@ -183,7 +184,14 @@ impl Repository {
         let history = self.history(selector.cluster.as_deref()).await?;
         let (id, cluster) = self.select_cluster(&history, selector, time_ms).await?;
         let (line, warning) = select_line(id, cluster, selector.chain, time_ms)?;
-        let mut bases = cluster.bases_of(&line);
+        let replaced = cluster.succession.as_ref().filter(|it| it.time_ms < time_ms).map(|it| {
+            format!(
+                "cluster {} has replaced cluster {id} as of {}, and its writes are not included",
+                it.successor,
+                time(it.time_ms)
+            )
+        });
+        let (warning, mut bases) = (warning.or(replaced), cluster.bases_of(&line));
         let known = known.filter(|it| it.cluster == *id && line.contains(&it.chain));
         bases.retain(|base| known.is_none_or(|it| it.chain <= base.after.chain));
         if bases.is_empty() {
@@ -202,12 +210,14 @@ impl Repository {
         time_ms: u64,
     ) -> Result<(&'a String, &'a Cluster)> {
         let all = Vec::from_iter(history.0.iter().filter(|(_, it)| !it.bases.is_empty()));
-        let begun =
-            Vec::from_iter(all.iter().copied().filter(|(_, it)| it.lineage.began_ms() <= time_ms));
+        let begun = Vec::from_iter(all.iter().copied().filter(|(_, it)| it.began_ms() <= time_ms));
         let is_replaced =
             |id: &str| history.successors(id).any(|next| begun.iter().any(|it| it.0 == next));
         let candidates = Vec::from_iter(begun.iter().copied().filter(|(id, _)| !is_replaced(id)));
-        if let ([only], _) | (_, [only]) = (all.as_slice(), candidates.as_slice()) {
+        let baseless = self.baseless_clusters(history, time_ms).await?;
+        if baseless.is_empty()
+            && let ([only], _) | (_, [only]) = (all.as_slice(), candidates.as_slice())
+        {
             return Ok(*only);
         }
         if all.is_empty() {
@@ -223,12 +233,31 @@ impl Repository {
         let target = selector.target.as_deref().map(short_id).unwrap_or_default();
         let is_target_only =
             !covering.is_empty() && covering.iter().all(|it| it.span.cluster == target);
-        let spans = describe(&chains);
+        let spans = [vec![describe(&chains)], baseless].concat().join(", ");
         match history.0.get_key_value(&target) {
             Some(target) if is_target_only => Ok(target),
             _ if begun.is_empty() => Err(ShippingError::OutsideSpan { time_ms, spans }),
             _ => Err(ShippingError::SeveralClusters { spans }),
         }
+    }
+
+    /// Describes the clusters that had begun at `time_ms`, and have segments but no base. One of them may be the one that the
+    /// operator means. A cluster that has replaced another, or has been replaced, is no rival.
+    async fn baseless_clusters(&self, history: &History, time_ms: u64) -> Result<Vec<String>> {
+        let is_successor =
+            |id: &str| history.0.keys().any(|it| history.successors(it).any(|it| it == id));
+        let mut described = Vec::new();
+        for (id, cluster) in history.0.iter().filter(|(_, it)| it.bases.is_empty()) {
+            let start = SegmentId { cluster: id.clone(), ..SegmentId::default() };
+            if cluster.began_ms() <= time_ms
+                && cluster.succession.is_none()
+                && !is_successor(id)
+                && !self.segments_after(&start).await?.is_empty()
+            {
+                described.push(format!("cluster {id}, which has no base"));
+            }
+        }
+        Ok(described)
     }
 
     /// Finds the ends of the chains that `bases` belong to.
@@ -301,9 +330,7 @@ fn select_line(
     // The later chains of the line are only there to be named in an error.
     let line = lineage.line(lineage.head_of(newest).filter(|_| heads.len() == 1).unwrap_or(newest));
     match lineage.describe(id, &heads) {
-        Some(fork) if line.iter().any(|it| lineage.is_contested(*it)) => {
-            Err(ShippingError::Forked(fork))
-        }
+        Some(fork) if lineage.is_any_contested(&heads) => Err(ShippingError::Forked(fork)),
         Some(fork) => Ok((
             line,
             Some(format!("{fork}. This is chain {newest}; choose the other side with --chain")),

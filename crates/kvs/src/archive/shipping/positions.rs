@@ -21,7 +21,7 @@ pub(super) struct Position {
     pub(super) base: Option<BaseId>,
     /// The segment that it has reached. It needs that one, the following ones, and all later chains.
     pub(super) segment: SegmentId,
-    /// The time that it has reached plus its delay, or the time of this record while it loads.
+    /// The time that it has reached plus its delay, but no earlier than when it began to load its base.
     pub(super) current_ms: u64,
 }
 
@@ -30,9 +30,13 @@ fn file(standby: &str) -> String {
 }
 
 impl Repository {
-    /// Stores the position of a standby, and returns whether the storage keeps the earlier versions.
+    /// Stores the position of a standby if it has changed. Returns `true` if the storage has kept the earlier version.
     pub(super) async fn record_position(&self, standby: &str, position: &Position) -> Result<bool> {
-        self.replace(&format!("{DIR}/{}", file(standby)), json(position)?).await
+        let name = format!("{DIR}/{}", file(standby));
+        if intact(self.read_json::<Position>(&name).await)?.flatten().as_ref() == Some(position) {
+            return Ok(false);
+        }
+        self.replace(&name, json(position)?).await
     }
 
     pub(super) async fn delete_position(&self, standby: &str) -> Result<()> {

@@ -13,7 +13,7 @@ async fn stop(primary: Primary) -> Arc<Objects> {
     storage
 }
 
-/// Starts a node on a copy of the stopped primary's directory.
+/// Starts a node on a copy of the directory of a primary that is stopped or idle.
 async fn start_copy(storage: &Objects, name: &str) -> Kvs {
     let (from, to) = (storage.dir.path().join("node"), storage.dir.path().join(name));
     assert!(Command::new("cp").arg("-a").args([&from, &to]).status().unwrap().success());
@@ -83,6 +83,24 @@ async fn a_clone_gets_into_neither_the_standby_nor_a_restore_nor_retention() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_clone_does_not_continue_the_chain_of_an_idle_ring_that_rarely_reports() {
+    let production = Primary::start().await;
+    production.add_base("production").await;
+    let storage = production.storage.clone();
+    storage.is_versioned.store(true, SeqCst);
+    // After the fifth watermark, the pause is longer than the clone waits.
+    let wanted = storage.replacements.load(SeqCst) + 5;
+    until("the watermarks are rare", async || storage.replacements.load(SeqCst) >= wanted).await;
+
+    let clone = Primary::on(start_copy(&storage, "clone").await, storage.clone()).await;
+    clone.add_base("staging").await;
+    production.ship_coins(1).await;
+    assert_eq!((production.status().chain(), clone.status().chain()), (1, 2));
+    assert!(matches!(latest_coins(&clone, None).await, Err(ShippingError::Forked(_))));
+    assert!(storage.names(".probe").is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_rolled_back_ring_resumes_its_backup_and_the_standby_waits_for_a_choice() {
     let original = Primary::start().await;
     original.add_base("first").await;
@@ -144,4 +162,11 @@ async fn a_time_after_a_crash_does_not_select_another_cluster() {
             .await
             .is_ok()
     );
+
+    // The other cluster doesn't become the only one when production loses its base.
+    let base =
+        staging.storage.names(".base").into_iter().find(|it| !it.contains(&staging.id())).unwrap();
+    staging.storage.objects.lock().remove(&base);
+    let refused = staging.repository.locate(&Selector::default(), Until::Latest).await.unwrap_err();
+    assert!(refused.to_string().contains("which has no base"), "{refused}");
 }

@@ -34,18 +34,36 @@ struct Objects {
     /// The number of segments that can still be created.
     capacity: AtomicUsize,
     is_read_only: AtomicBool,
+    is_unreadable: AtomicBool,
+    is_versioned: AtomicBool,
+    /// The number of times that an object was overwritten.
+    replacements: AtomicUsize,
 }
 
 impl Objects {
     fn new() -> Arc<Self> {
-        let (dir, objects) = (Arc::new(TempDir::new().unwrap()), Arc::default());
-        Arc::new(Self { dir, objects, capacity: usize::MAX.into(), is_read_only: false.into() })
+        Self::on(Arc::new(TempDir::new().unwrap()), Arc::default(), false)
     }
 
     /// Returns the same objects with other credentials.
     fn read_only(&self) -> Arc<Self> {
-        let (dir, objects) = (self.dir.clone(), self.objects.clone());
-        Arc::new(Self { dir, objects, capacity: usize::MAX.into(), is_read_only: true.into() })
+        Self::on(self.dir.clone(), self.objects.clone(), true)
+    }
+
+    fn on(
+        dir: Arc<TempDir>,
+        objects: Arc<Mutex<BTreeMap<String, Vec<u8>>>>,
+        is_read_only: bool,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            dir,
+            objects,
+            capacity: usize::MAX.into(),
+            is_read_only: is_read_only.into(),
+            is_unreadable: false.into(),
+            is_versioned: false.into(),
+            replacements: 0.into(),
+        })
     }
 
     /// Returns the names that contain `part`.
@@ -84,10 +102,14 @@ impl Storage for Objects {
             return Err(io::ErrorKind::StorageFull.into());
         }
         self.objects.lock().insert(name.to_owned(), bytes);
-        Ok(false)
+        self.replacements.fetch_add(1, SeqCst);
+        Ok(self.is_versioned.load(SeqCst))
     }
 
     async fn read(&self, name: &str, _: u64) -> io::Result<Option<Vec<u8>>> {
+        if self.is_unreadable.load(SeqCst) {
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
         Ok(self.objects.lock().get(name).cloned())
     }
 
@@ -149,6 +171,12 @@ impl Primary {
 
     fn dir(&self) -> &Path {
         self.storage.dir.path()
+    }
+
+    /// Returns the cluster's short id.
+    fn id(&self) -> String {
+        self.kvs.node().unwrap().layout().unwrap().cluster().to_string().replace('-', "")[..12]
+            .to_owned()
     }
 
     fn status(&self) -> ShippingStatus {

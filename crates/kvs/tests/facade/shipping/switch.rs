@@ -40,11 +40,19 @@ async fn a_planned_switch_loses_no_write_and_the_successor_takes_over_the_backup
         old.shipper.stop_writes(&id(&nodes[0])).await.unwrap() >= until_ms
             && is_refused(&old.kvs).await
     );
+    old.storage.is_unreadable.store(true, SeqCst);
+    let refused = old.shipper.resume_writes(false).await.unwrap_err();
+    assert!(refused.to_string().contains("may have been promoted"), "{refused}");
+    old.storage.is_unreadable.store(false, SeqCst);
     let promotion = promote(&standby, false).await;
     assert!(promotion.time_ms >= until_ms && promotion.fence == Fence::Recorded);
     assert_eq!(coins(&nodes[0], "orders").await, acknowledged.0);
     assert!(nodes[0].get::<i64>("last order").await.unwrap() >= Some(acknowledged.1));
     assert!(old.shipper.resume_writes(false).await.is_err());
+    until("the second standby has nothing to follow", async || {
+        second.status().unwrap().fork.is_some()
+    })
+    .await;
 
     let new = Primary::on(nodes[0].clone(), old.storage.clone()).await;
     new.add_base("new").await;
@@ -88,8 +96,13 @@ async fn a_promotion_stops_the_old_primary_unless_it_is_a_rehearsal() {
             && primary.shipper.resume_writes(false).await.is_err()
     );
 
+    // The record of the promotion can't be deleted at first.
+    primary.storage.is_read_only.store(true, SeqCst);
     assert!(primary.shipper.resume_writes(true).await.unwrap());
     primary.shipper.check_promotion().await;
+    assert!(!is_refused(&primary.kvs).await);
+    primary.storage.is_read_only.store(false, SeqCst);
     primary.ship_coins(2).await;
+    assert!(primary.storage.names(".promotion").is_empty());
     assert_eq!(coins(&primary.replayed(Until::Latest).await, "bank").await, 2);
 }

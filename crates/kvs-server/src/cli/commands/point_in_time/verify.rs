@@ -3,7 +3,7 @@
 use indicatif::HumanCount;
 use kvs::ReserveGuard;
 use kvs::archive::shipping::{
-    Report, Repository, Selector, ShippingError, Span, Until, VerifyProgress,
+    Report, Repository, RestorePoint, Selector, ShippingError, Span, Until, VerifyProgress,
 };
 use kvs::env::Env;
 use kvs_frontend::error::{Failure, Result};
@@ -35,10 +35,13 @@ pub(crate) async fn run(args: &VerifyArgs, out: &mut Output) -> Result {
     let report = read_all(&repository, args.cluster.as_deref(), out.is_json()).await?;
 
     let is_current = |span: &&Span| {
-        head.as_ref().is_none_or(|it| it.cluster == span.cluster && it.chain == span.chain)
+        head.as_ref()
+            .is_none_or(|it| it.span.cluster == span.cluster && it.span.chain == span.chain)
     };
     let latest_ms = report.spans.iter().filter(is_current).map(|span| span.until_ms).max();
-    let problem = problem(args, &report, latest_ms, now_ms);
+    // Records that have stopped arriving make the backup too old.
+    let records_ms = head.as_ref().and_then(|it| it.records_ms).unwrap_or(u64::MAX);
+    let problem = problem(args, &report, latest_ms.map(|ms| ms.min(records_ms)), now_ms);
     let printed = match out.is_json() {
         true => out.json(&Verified { ok: problem.is_none(), latest_ms, report: &report }),
         false => print(args, &report, out),
@@ -46,13 +49,13 @@ pub(crate) async fn run(args: &VerifyArgs, out: &mut Output) -> Result {
     conclude(args, problem, printed, out)
 }
 
-/// Returns the span that `--until latest` restores, so that neither another cluster nor an abandoned chain satisfies `--max-age`.
+/// Returns the point that `--until latest` restores, so that neither another cluster nor an abandoned chain satisfies `--max-age`.
 /// It is `None` if there are several, or if the report will say what is wrong.
-async fn head(repository: &Repository, args: &VerifyArgs) -> Result<Option<Span>> {
+async fn head(repository: &Repository, args: &VerifyArgs) -> Result<Option<RestorePoint>> {
     let selector = Selector { cluster: args.cluster.clone(), chain: args.chain, target: None };
     let needs_one_cluster = args.max_age.is_some() || args.chain.is_some();
     match repository.locate(&selector, Until::Latest).await {
-        Ok(point) => Ok(Some(point.span)),
+        Ok(point) => Ok(Some(point)),
         Err(ShippingError::Unusable { .. } | ShippingError::Forked(_)) => Ok(None),
         Err(ShippingError::SeveralClusters { .. }) if !needs_one_cluster => Ok(None),
         Err(error @ ShippingError::NoBackup { .. }) => {

@@ -68,8 +68,13 @@ impl Lineage {
     }
 
     /// Returns when the first chain began.
-    pub(crate) fn began_ms(&self) -> u64 {
+    pub(super) fn began_ms(&self) -> u64 {
         self.links.values().map(|link| link.began_ms).min().unwrap_or(u64::MAX)
+    }
+
+    /// Returns whether the cluster's first chain has an origin.
+    pub(super) fn starts_with_origin(&self) -> bool {
+        self.links.values().next().is_some_and(|link| link.parent == Some(0))
     }
 
     fn has(&self, chain: u64, property: impl Fn(&Link) -> bool) -> bool {
@@ -103,6 +108,11 @@ impl Lineage {
     /// Returns whether two copies of the ring were shipping after `chain` had begun, and nobody has chosen one.
     pub(crate) fn is_contested(&self, chain: u64) -> bool {
         self.has(chain, |it| it.is_contested) && !self.is_chosen(chain)
+    }
+
+    /// Returns whether two of the sides that end in `heads` were running at the same time.
+    pub(crate) fn is_any_contested(&self, heads: &[u64]) -> bool {
+        heads.iter().flat_map(|it| self.line(*it)).any(|it| self.is_contested(it))
     }
 
     /// Returns the chain that `chain` continues.
@@ -168,9 +178,7 @@ impl Lineage {
                 _ => format!("chain {head}"),
             }
         };
-        let is_contested =
-            heads.iter().flat_map(|it| self.line(*it)).any(|it| self.is_contested(it));
-        let cause = match is_contested {
+        let cause = match self.is_any_contested(heads) {
             true => "two copies of the cluster were running at the same time",
             false => "the cluster was started from older disks",
         };

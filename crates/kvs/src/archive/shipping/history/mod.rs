@@ -4,6 +4,7 @@
 //! log/history/CLUSTER-CHAIN.origin       how the chain began
 //! log/history/CLUSTER-CHAIN.contested    empty: another copy of the ring was shipping after the chain had begun
 //! log/history/CLUSTER-NUMBER.choice      the side of a fork that an operator has kept; the highest number counts
+//! log/history/CLUSTER-TIME.probe         empty and short-lived: asks the writer of that time's watermark for another
 //! log/history/CLUSTER.promotion          the standby that has replaced the cluster
 //! ```
 //!
@@ -28,6 +29,8 @@ use lineage::{Choice, Link};
 pub(super) const DIR: &str = "log/history";
 /// The number of files that are read concurrently.
 const AT_ONCE: usize = 16;
+/// A chain's first base follows one of its first segments. These cover five minutes.
+const FIRST_BASE_MAX: u64 = 100;
 
 /// How a chain began.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +92,16 @@ impl History {
 }
 
 impl Cluster {
+    /// Returns when the cluster began to ship, or 0 if that is unknown. A chain from before feature level 5 has no origin, so
+    /// only the cluster's very first base can tell.
+    pub(super) fn began_ms(&self) -> u64 {
+        let is_first = |it: &BaseId| it.after.chain == 1 && it.after.number <= FIRST_BASE_MAX;
+        match self.lineage.starts_with_origin() || self.bases.first().is_some_and(is_first) {
+            true => self.lineage.began_ms(),
+            false => 0,
+        }
+    }
+
     /// Returns the bases of some chains, in order.
     pub(super) fn bases_of(&self, chains: &[u64]) -> Vec<BaseId> {
         self.bases.iter().filter(|base| chains.contains(&base.after.chain)).cloned().collect()
@@ -181,6 +194,19 @@ impl Repository {
         self.create(&name(cluster, chain, "contested"), Vec::new()).await.map(drop)
     }
 
+    /// Asks the writer of the watermark of `time_ms` to show that it is running.
+    pub(super) async fn send_probe(&self, cluster: &str, time_ms: u64) -> Result<()> {
+        self.create(&name(cluster, time_ms, "probe"), Vec::new()).await.map(drop)
+    }
+
+    pub(super) async fn has_probe(&self, cluster: &str, time_ms: u64) -> Result<bool> {
+        self.exists(&name(cluster, time_ms, "probe")).await
+    }
+
+    pub(super) async fn delete_probe(&self, cluster: &str, time_ms: u64) -> Result<()> {
+        self.delete(DIR, vec![file(cluster, time_ms, "probe")]).await
+    }
+
     /// Returns the promotion that has replaced `cluster`.
     pub(super) async fn succession(&self, cluster: &str) -> Result<Option<Succession>> {
         Ok(intact(self.read_json(&Succession::name(cluster)).await)?.flatten())
@@ -189,10 +215,14 @@ impl Repository {
     /// Records a promotion. Returns `false` if another standby has replaced the primary first.
     pub(super) async fn record_succession(&self, succession: &Succession) -> Result<bool> {
         let primary = &succession.last.cluster;
-        if self.create(&Succession::name(primary), json(succession)?).await? {
+        let name = Succession::name(primary);
+        if self.create(&name, json(succession)?).await? {
             return Ok(true);
         }
-        Ok(self.succession(primary).await?.is_some_and(|it| it.successor == succession.successor))
+        match self.succession(primary).await? {
+            Some(stored) => Ok(stored.successor == succession.successor),
+            None => self.replace(&name, json(succession)?).await.map(|_| true),
+        }
     }
 
     /// Settles the forks of a cluster in favour of the side that has `chain`, and returns the abandoned chains. Restores and

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvs_rng::layout::Level;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::chain::Break;
 use super::shipper::Shipper;
@@ -14,28 +14,32 @@ use crate::archive::shipping::repository::intact;
 use crate::archive::shipping::state::Fields;
 use crate::archive::shipping::verify::Object;
 
-/// The interval between checks of the history and of the bases, and that while a base is awaited.
+/// The interval between checks of the history and of the bases, and that after a failure or while a base is awaited.
 const INTERVAL: Duration = Duration::from_secs(15);
 const SHORT_INTERVAL: Duration = Duration::from_secs(2);
 /// The interval between listings of all segments. It grows with their number, to about an hour for a week of segments.
 const LISTING_INTERVAL: Duration = Duration::from_secs(30);
 const LISTING_INTERVAL_PER_SEGMENT: Duration = Duration::from_millis(20);
+/// The time limit for that listing.
+const LISTING_MAX: Duration = Duration::from_secs(600);
 /// The number of losses that the status remembers, so that each is reported once.
 const LOSSES_MAX: usize = 8;
 
 impl Shipper {
     /// Audits the chain that begins after `start`. Returns only if an operator has closed it.
     pub(super) async fn audit(&self, start: &SegmentId) -> Break {
+        let mut has_failed = false;
         loop {
-            // The rounds report an unavailable storage.
-            match self.audit_once(start).await {
+            let error = match self.audit_once(start).await {
                 Ok(Some(cause)) => return cause,
-                Ok(None) => {}
-                Err(error) => tracing::debug!(%error, "cannot audit the continuous backup"),
-            }
+                Ok(None) => None,
+                Err(error) => Some(format!("cannot check the stored objects: {error}")),
+            };
+            let is_repeated = std::mem::replace(&mut has_failed, error.is_some());
+            self.task.update(|status| status.audit_error = error.filter(|_| is_repeated));
             let status = self.task.status();
-            let awaits_base = status.from_ms.is_none() || status.outdated.is_some();
-            sleep(if awaits_base { SHORT_INTERVAL } else { INTERVAL }).await;
+            let is_urgent = has_failed || status.from_ms.is_none() || status.outdated.is_some();
+            sleep(if is_urgent { SHORT_INTERVAL } else { INTERVAL }).await;
         }
     }
 
@@ -65,7 +69,7 @@ impl Shipper {
         let fork = lineage.fork(&start.cluster);
         let before = self.task.update(|status| std::mem::replace(&mut status.fork, fork.clone()));
         if let Some(fork) = fork.filter(|_| before.is_none()) {
-            tracing::error!(%fork, "the continuous backup has forked; stop the copy that is wrong, and run `kvs dump resolve`");
+            tracing::error!(%fork, "the continuous backup has forked, and its retention is paused; stop the copy that is wrong, and run `kvs dump resolve`");
         }
         self.check_objects(start, &cluster.bases_of(&[start.chain])).await.map(|()| None)
     }
@@ -79,7 +83,9 @@ impl Shipper {
             + LISTING_INTERVAL_PER_SEGMENT * u32::try_from(count).unwrap_or(u32::MAX);
         let mut listed = None;
         if listed_at.elapsed() >= pause && last.number > 0 {
-            let count = listed.insert(repository.all_segments(start).await?).len();
+            let segments = timeout(LISTING_MAX, repository.all_segments(start)).await;
+            let segments = segments.map_err(|late| repository.failed(&start.dir(), late.into()))?;
+            let count = listed.insert(segments?).len();
             *self.audited.lock() = (Instant::now(), count);
         }
         let inventory = repository.inventory(bases, listed.as_deref(), last).await?;

@@ -13,10 +13,10 @@ use std::time::Duration;
 use kvs_core::DbaError;
 use kvs_rng::hash::Bucket;
 use kvs_rng::layout::{Layout, Level, Shipping};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::peers::Request;
-use super::shipper::{INTERVAL, Shipper};
+use super::shipper::{INTERVAL, Shipper, millis};
 use super::state::Primary;
 use super::status::{Gap, ShippingStatus};
 use crate::archive::shipping::error::{Result, ShippingError};
@@ -24,12 +24,8 @@ use crate::archive::shipping::format::{Checksum, Extension, Header, SegmentId};
 use crate::archive::shipping::history::Origin;
 use crate::archive::shipping::state::Fields;
 
-/// A writer whose next object is this late has stopped.
-const LATE_MS: u64 = 2_000;
-/// The longest wait for a writer's next object.
-const SILENCE_MAX: Duration = Duration::from_secs(6);
-
-const DROPPED: &str = "the nodes have dropped entries while the destination was unavailable";
+/// A writer that stores nothing for this long has stopped.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// Why a chain can't be continued.
 pub(super) enum Break {
@@ -151,8 +147,9 @@ impl Shipper {
         }
         if let Some(writer) = tail.writer {
             let is_known = primary.writers.contains(&writer);
-            let is_contested = !(is_known && self.may_be_a_member(&layout, writer).await)
-                && self.is_writing(&tail).await?;
+            let is_own = async || is_known && self.is_member(writer).await;
+            // A busy member may miss the first question.
+            let is_contested = !is_own().await && self.is_writing(&tail).await? && !is_own().await;
             if is_contested || !is_known {
                 let reason = "another copy of this cluster has shipped to its chain".to_owned();
                 return begin(Break::Fork { reason, is_contested }).await;
@@ -176,33 +173,39 @@ impl Shipper {
             || Primary::of(layout.shipping())?.writers.contains(&self.peers.writer))
     }
 
-    /// Returns `false` if all members have started since `writer` last shipped for this ring.
-    async fn may_be_a_member(&self, layout: &Layout, writer: u64) -> bool {
-        if [self.peers.writer, self.task.status().writer].contains(&writer) {
-            return true;
-        }
-        let replies = self.peers.ask::<bool>(Request::Knows(writer)).await;
-        replies.len() < layout.members().len() || replies.values().any(|knows| *knows)
+    /// Returns whether a member is `writer`, or has heard from it since that member started.
+    async fn is_member(&self, writer: u64) -> bool {
+        [self.peers.writer, self.task.status().writer].contains(&writer)
+            || self.peers.ask::<bool>(Request::Knows(writer)).await.values().any(|knows| *knows)
     }
 
     /// Returns whether the writer of `tail` is still running. It must store two more objects, because one may have been in flight.
+    /// No clock is trusted here, since a copy of the ring may have a wrong one.
     async fn is_writing(&self, tail: &Tail) -> Result<bool> {
-        let due_in = (tail.due_ms + LATE_MS).saturating_sub(self.task.kvs.now_ms());
-        let mut until = Instant::now() + Duration::from_millis(due_in).min(SILENCE_MAX);
-        let mut first = None;
-        while Instant::now() < until {
+        let (repository, id) = (self.repository()?, &tail.header.id);
+        let is_resting = tail.due_ms > tail.header.complete_ms + millis(INTERVAL);
+        if is_resting {
+            repository.send_probe(&id.cluster, tail.header.complete_ms).await?;
+        }
+        let (mut until, mut first, mut is_writing) = (Instant::now() + SILENCE_MAX, None, false);
+        while !is_writing && Instant::now() < until {
             sleep(INTERVAL / 6).await;
-            let now = self.tail(&tail.header.id.at(0)).await?;
+            let now = self.tail(&id.at(0)).await?;
             let Some(now) = now.filter(|it| it.writer == tail.writer && it != tail) else {
                 continue;
             };
             match &first {
-                Some(first) if *first != now => return Ok(true),
-                Some(_) => {}
+                Some(first) => is_writing = *first != now,
                 None => (first, until) = (Some(now), Instant::now() + SILENCE_MAX),
             }
         }
-        Ok(false)
+        if is_resting {
+            // A probe that stays behind means nothing after the next watermark.
+            let _ =
+                timeout(INTERVAL, repository.delete_probe(&id.cluster, tail.header.complete_ms))
+                    .await;
+        }
+        Ok(is_writing)
     }
 
     /// Returns the gap after a missing segment. If another node has the segment, the fault is this node's.
@@ -270,7 +273,7 @@ impl Shipper {
     /// Reports a gap while the destination is unavailable, once all replicas of a bucket have dropped entries.
     pub(super) async fn report_dropped_entries(&self) {
         let Ok((_, layout)) = self.task.ring() else { return };
-        if self.task.status().gap.is_some_and(|gap| gap.reason == DROPPED) {
+        if self.task.status().has_dropped_entries {
             return;
         }
         let dropped = self.peers.ask::<BTreeSet<Bucket>>(Request::Dropped).await;
@@ -281,7 +284,9 @@ impl Shipper {
                 .all(|node| dropped.get(node).is_some_and(|it| it.contains(bucket)))
         };
         if dropped.values().flatten().any(is_lost) {
-            self.report_gap(DROPPED.to_owned());
+            let reason = "the nodes have dropped entries while the destination was unavailable";
+            self.report_gap(reason.to_owned());
+            self.task.update(|status| status.has_dropped_entries = true);
         }
     }
 }

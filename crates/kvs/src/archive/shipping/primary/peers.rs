@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::join;
 use kvs_rng::identity::NodeId;
 use kvs_rng::layout::Level;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::status::ShippingStatus;
 use crate::archive::shipping::format::SegmentId;
@@ -32,6 +33,8 @@ pub(super) enum Request {
     Sees(SegmentId),
     /// Reply: the buckets of which the node has dropped entries that weren't shipped.
     Dropped,
+    /// Sync the node's disk. Reply: `()`.
+    Sync,
 }
 
 /// One node's side of the requests.
@@ -73,6 +76,10 @@ impl Peers {
             }
             Request::Sees(id) => json(&self.repository.as_ref()?.exists(&id.name()).await.ok()?),
             Request::Dropped => json(&self.task.kvs.node()?.logs().dropped_buckets()),
+            Request::Sync => {
+                let rows = self.task.kvs.node()?.store().synced().raw();
+                json(&timeout(SERVICE.timeout, rows.synced()).await.ok()?.ok()?)
+            }
         };
         reply.ok()
     }
@@ -82,9 +89,10 @@ impl Peers {
         let (Some(node), Ok(encoded)) = (self.task.kvs.node(), json(&request)) else {
             return BTreeMap::new();
         };
-        let mut replies = vec![(node.id(), self.reply(&request).await)];
         let others = SERVICE.call_all(Some(node).filter(|it| it.has_level(Level::V5)), &encoded);
-        replies.extend(others.map(|(id, reply)| (id, reply.ok())).collect::<Vec<_>>().await);
+        let others = others.map(|(id, reply)| (id, reply.ok())).collect::<Vec<_>>();
+        let (own, mut replies) = join(self.reply(&request), others).await;
+        replies.push((node.id(), own));
         replies
             .into_iter()
             .filter_map(|(id, reply)| Some((id, serde_json::from_slice(&reply?).ok()?)))

@@ -12,11 +12,12 @@ use kvs_core::env::blocking;
 use kvs_macros::boxed;
 use kvs_rng::layout::{Layout, Level, Shipping};
 use kvs_rng::log::shipping::{Round, RoundError, Run, ShippedEntry};
+use kvs_rng::node::Node;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::chain::{Break, Tail};
-use super::peers::Peers;
+use super::peers::{Peers, Request};
 use super::status::ShippingStatus;
 use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::{self, BaseId, Extension, Header, SEGMENT_BYTES, SegmentId};
@@ -30,6 +31,8 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(3);
 const HURRIED_INTERVAL: Duration = Duration::from_millis(100);
 /// A storage with versioning keeps every watermark. There, each one waits for half of the idle time so far, up to this long.
 const VERSIONED_INTERVAL_MAX: Duration = Duration::from_secs(900);
+/// The status has an error once the time of the records has stood still for this long.
+const RECORDS_STALL: Duration = Duration::from_secs(8);
 /// A node without a repository switches shipping off once no node has shipped for this long.
 const ABANDONED: Duration = Duration::from_secs(60);
 
@@ -114,6 +117,7 @@ impl Shipper {
         (self.should_ship(&layout) || layout.shipping().is_on).then_some(ShippingStatus {
             lag_ms,
             records_ms,
+            error: status.error.clone().or(status.audit_error.clone()),
             ..status
         })
     }
@@ -202,16 +206,20 @@ impl Shipper {
     /// Returns why the chain can't be continued, or `None` if it has to be taken over again.
     async fn ship_rounds(&self, mut tail: Tail) -> Result<Option<Break>> {
         let mut idle = Idle { since: Instant::now(), due: Instant::now(), is_versioned: false };
+        let mut records_advanced = Instant::now();
         loop {
             let began = Instant::now();
             self.obey_promotion().await?;
             if !self.is_writer()? {
                 return Ok(None);
             }
-            let (mut round, records_ms) = match self.begin_round(&tail).await? {
+            let (mut round, records_ms) = match begin_round(self.task.ring()?.0, &tail).await {
                 Ok(begun) => begun,
                 Err(error) => return self.round_failed(&tail, error).await,
             };
+            if Some(records_ms) > tail.records_ms {
+                records_advanced = Instant::now();
+            }
             let mut is_empty = tail.header.ends_round
                 && tail.records_ms.is_some()
                 && self.peers.wanted_ms() <= tail.segment_ms;
@@ -239,29 +247,17 @@ impl Shipper {
             if !is_empty {
                 (idle.since, idle.due) = (began, began);
             }
+            let stall = (began.saturating_duration_since(records_advanced) >= RECORDS_STALL).then(|| {
+                "the changes to records aren't being shipped, because too few replicas can report them; see `kvs ring status`".to_owned()
+            });
             self.task.update(|it| {
                 (it.last, it.writer) = (tail.header.id.clone(), self.peers.writer);
                 (it.until_ms, it.checked_ms, it.error) =
-                    (Some(tail.until_ms()), Some(records_ms), None);
+                    (Some(tail.until_ms()), Some(records_ms), stall);
             });
             let _ = timeout_at(began + INTERVAL, self.peers.until_wanted(tail.segment_ms)).await;
             tokio::time::sleep_until(began + HURRIED_INTERVAL).await;
         }
-    }
-
-    /// Begins the round after `tail`, and returns it with the time up to which it has the records.
-    async fn begin_round(&self, tail: &Tail) -> Result<Result<(Round, u64), RoundError>> {
-        let (logs, header) = (self.task.ring()?.0.logs(), &tail.header);
-        let begin = async {
-            let copied_ms = logs.copy_records().await?.unwrap_or(0);
-            let shipped = (header.id.number > 0).then(|| header.offsets.clone());
-            let round = logs.begin_round(header.id.chain, shipped, header.complete_ms).await?;
-            // The next base has the records that were written before the chain had their copies.
-            let records_ms =
-                tail.records_ms.map_or(u64::MAX, |ms| ms.max(copied_ms)).min(round.until_ms);
-            Ok((round, records_ms))
-        };
-        Ok(begin.await)
     }
 
     async fn round_failed(&self, tail: &Tail, error: RoundError) -> Result<Option<Break>> {
@@ -301,6 +297,10 @@ impl Shipper {
         if extension.is_some() && !self.is_writer()? {
             return Ok(false);
         }
+        // Otherwise a power failure could take shipped entries from the ring, which would fork its history.
+        if extension.is_some() && header.ends_round && !runs.is_empty() {
+            self.peers.ask::<()>(Request::Sync).await;
+        }
         let (encoded, header) =
             blocking(move || (format::encode(&header, extension, &runs), header)).await;
         let (bytes, checksum) = encoded?;
@@ -308,7 +308,11 @@ impl Shipper {
             return Ok(false);
         }
         *tail = Tail::new(header, checksum, extension);
-        self.task.update(|it| (it.last, it.error) = (tail.header.id.clone(), None));
+        self.task.update(|it| {
+            it.last = tail.header.id.clone();
+            // The end of a round sets its own error.
+            it.error.take_if(|_| !round.is_complete());
+        });
         Ok(true)
     }
 
@@ -325,7 +329,10 @@ impl Shipper {
             return Ok(false);
         }
         if Instant::now() < idle.due {
-            return Ok(true);
+            if !repository.has_probe(&id.cluster, tail.header.complete_ms).await? {
+                return Ok(true);
+            }
+            idle.since = Instant::now();
         }
         let pause = if idle.is_versioned {
             (idle.since.elapsed() / 2).min(VERSIONED_INTERVAL_MAX)
@@ -348,8 +355,19 @@ impl Shipper {
     }
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Begins the round after `tail`, and returns it with the time up to which it has the records.
+async fn begin_round(node: &Node, tail: &Tail) -> Result<(Round, u64), RoundError> {
+    let (logs, header) = (node.logs(), &tail.header);
+    let copied_ms = logs.copy_records().await?.unwrap_or(0);
+    let shipped = (header.id.number > 0).then(|| header.offsets.clone());
+    let round = logs.begin_round(header.id.chain, shipped, header.complete_ms).await?;
+    // The next base has the records that were written before the chain had their copies.
+    let records_ms = tail.records_ms.map_or(u64::MAX, |ms| ms.max(copied_ms)).min(round.until_ms);
+    Ok((round, records_ms))
 }
 
 /// Collects the entries of one segment.

@@ -27,6 +27,8 @@ pub(super) struct Primary {
     /// The last processes that have shipped, oldest first. A copy of the ring doesn't know those that came after it.
     pub(super) writers: Vec<u64>,
     pub(super) write_stop: Option<WriteStop>,
+    /// The successor that an operator has overruled by force, and when. Its promotion may still be recorded in the backup.
+    pub(super) overruled: Option<(String, u64)>,
 }
 
 impl Fields for Primary {}

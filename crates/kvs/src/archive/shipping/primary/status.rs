@@ -36,12 +36,16 @@ pub struct ShippingStatus {
     pub(super) checked_ms: Option<u64>,
     /// Whether the last attempt has failed for lack of space.
     pub(super) is_full: bool,
+    /// Whether the chain is known to end in a gap, although the next one can't begin yet.
+    pub(super) has_dropped_entries: bool,
     /// Whether the newest base was saved while the log had the records.
     pub(super) has_record_log: bool,
     /// The newest base, if another is needed.
     pub(super) outdated: Option<BaseId>,
     /// The last missing segment of the chain.
     pub(super) hole: Option<SegmentId>,
+    /// Why the last two audits have failed.
+    pub(super) audit_error: Option<String>,
     /// What the last audit has found to be lost.
     pub(super) losses: Vec<String>,
 }

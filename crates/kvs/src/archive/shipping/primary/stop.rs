@@ -29,6 +29,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// the latest stamps of the other nodes, and the third collects the entries up to those.
 const ROUNDS: usize = 3;
 
+const NO_BASE: &str =
+    "the backup's chain has no base yet, and the cluster takes one only while it accepts writes";
+
 impl Shipper {
     /// Waits until all acknowledged writes are shipped, or logs that they may not be. Call it before the node stops.
     #[boxed]
@@ -69,7 +72,10 @@ impl Shipper {
                 };
                 match join(self.peers.ask::<()>(Request::Hurry(wanted_ms)), look).await.1 {
                     Ok(Some(tail)) if tail.until_ms() >= wanted_ms && rounds == 1 => {
-                        return Ok(tail.until_ms());
+                        return match self.bases_of(&start).await?.is_empty() {
+                            true => Err(refused(NO_BASE)),
+                            false => Ok(tail.until_ms()),
+                        };
                     }
                     Ok(Some(tail)) if tail.until_ms() >= wanted_ms => {
                         (wanted_ms, rounds) = (tail.header.complete_ms + 1, rounds - 1);
@@ -132,42 +138,42 @@ impl Shipper {
         }
         if !layout.is_stopped_primary() {
             tracing::warn!(successor, "stopping writes for a switch to a standby");
-            self.set_write_stop(&layout, Some((successor, false))).await?;
+            self.set_write_stop(&layout, Some((successor, false)), None).await?;
         }
         node.await_shipping_state().await?;
         let until_ms = self.ship_last_writes().await?;
-        if self.task.ring()?.1.shipping().chain != layout.shipping().chain
-            || self.write_stop().is_none()
-        {
-            return Err(refused(
-                "the backup has had a gap, or the writes were resumed; the standby may lack writes",
-            ));
+        if self.write_stop().is_none() {
+            return Err(refused("an operator has resumed the writes"));
+        }
+        if self.task.ring()?.1.shipping().chain != layout.shipping().chain {
+            return Err(refused("the backup has had a gap, so the standby needs a new base"));
         }
         Ok(until_ms)
     }
 
-    /// Makes a stopped primary accept writes again. If its successor has been promoted, that needs `is_forced`, and deletes
-    /// the record of the promotion. Returns `false` if the writes weren't stopped.
+    /// Makes a stopped primary accept writes again. That needs `is_forced` if its successor has been promoted, or if the storage
+    /// can't tell. Returns `false` if the writes weren't stopped.
     #[boxed]
     pub async fn resume_writes(&self, is_forced: bool) -> Result<bool> {
-        self.check_promotion().await;
+        let is_checked = matches!(timeout(CHECK_MAX, self.obey_promotion()).await, Ok(Ok(())));
         let ((_, layout), Some(stop)) = (self.task.ring()?, self.write_stop()) else {
             return Ok(false);
         };
-        if stop.is_promoted && !is_forced {
+        if !is_forced && (stop.is_promoted || !is_checked) {
+            let (cause, verb) = match stop.is_promoted {
+                true => ("", "has"),
+                false => ("this node can't read the backup, so ", "may have"),
+            };
             return Err(refused(format!(
-                "cluster {} has been promoted in place of this one, and the writes of two clusters can't be merged. If no client uses that cluster, add --force. Nothing was changed",
+                "{cause}cluster {} {verb} been promoted in place of this one, and the writes of two clusters can't be merged. If no client uses that cluster, add --force. Nothing was changed",
                 stop.successor
             )));
         }
-        if stop.is_promoted {
-            let (repository, file) =
-                (self.repository()?, Succession::file(&SegmentId::start_of(&layout).cluster));
-            let deleted = timeout(FLUSH_MAX, repository.delete(DIR, vec![file])).await;
-            deleted.map_err(|elapsed| repository.failed(DIR, elapsed.into()))??;
-        }
         tracing::warn!(successor = stop.successor, "resuming writes");
-        self.set_write_stop(&layout, None).await.map(|()| true)
+        let overruled = is_forced.then(|| (stop.successor, self.task.kvs.now_ms()));
+        self.set_write_stop(&layout, None, overruled).await?;
+        self.check_promotion().await;
+        Ok(true)
     }
 
     /// Stops the ring's writes if a standby has replaced it. Call it before the node serves clients. It doesn't wait long,
@@ -177,6 +183,7 @@ impl Shipper {
         let _ = timeout(CHECK_MAX, self.obey_promotion()).await;
     }
 
+    /// Stops the ring's writes if the backup records a promotion, or deletes the record if an operator has overruled it.
     pub(super) async fn obey_promotion(&self) -> Result<()> {
         // The layout is read first, so that this fails if an operator resumes the writes concurrently.
         let (_, layout) = self.task.ring()?;
@@ -186,16 +193,23 @@ impl Shipper {
         {
             return Ok(());
         }
-        let cluster = SegmentId::start_of(&layout).cluster;
-        let Some(Succession { successor, .. }) = self.repository()?.succession(&cluster).await?
+        let (repository, cluster) = (self.repository()?, SegmentId::start_of(&layout).cluster);
+        let Some(Succession { successor, time_ms, .. }) = repository.succession(&cluster).await?
         else {
             return Ok(());
         };
+        let overruled = Primary::of(layout.shipping())?.overruled;
+        if overruled.is_some_and(|(id, at_ms)| id == successor && time_ms <= at_ms) {
+            // If the storage refuses this, the next round tries again.
+            let _ =
+                timeout(CHECK_MAX, repository.delete(DIR, vec![Succession::file(&cluster)])).await;
+            return Ok(());
+        }
         tracing::error!(
             successor,
             "a standby has been promoted in place of this cluster, which now refuses writes"
         );
-        self.set_write_stop(&layout, Some((successor, true))).await
+        self.set_write_stop(&layout, Some((successor, true)), None).await
     }
 
     /// Stops the writes for a successor, which may have been promoted, or else resumes them.
@@ -203,13 +217,16 @@ impl Shipper {
         &self,
         layout: &Layout,
         successor: Option<(String, bool)>,
+        overruled: Option<(String, u64)>,
     ) -> Result<()> {
         let (state, at_ms) =
             (layout.shipping(), self.write_stop().map_or(self.task.kvs.now_ms(), |it| it.at_ms));
         let write_stop =
             successor.map(|(successor, is_promoted)| WriteStop { successor, at_ms, is_promoted });
         let next = Shipping { standby_writer: write_stop.as_ref().map(|_| 1), ..state.clone() };
-        let next = Primary { write_stop, ..Primary::of(state)? }.stored_in(&next)?;
+        let primary = Primary::of(state)?;
+        let overruled = overruled.or(primary.overruled.clone());
+        let next = Primary { write_stop, overruled, ..primary }.stored_in(&next)?;
         Ok(self.task.ring()?.0.set_shipping(state.clone(), next).await?)
     }
 }

@@ -22,6 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const START_MAX: Duration = Duration::from_secs(30);
 /// How long a promoted node waits for the storage, to find out whether it is told to follow another cluster.
 const CHECK_MAX: Duration = Duration::from_secs(3);
+/// How long a node keeps trying to record a promotion.
+const FENCE_RETRIES_MAX: Duration = Duration::from_hours(24);
 
 /// A node's part in a standby. Clones share it.
 #[derive(Clone)]
@@ -78,7 +80,10 @@ impl Standby {
             .unwrap_or_default();
         let has_followed =
             |id: &str| source.earlier_primaries.iter().chain([old]).any(|it| it.starts_with(id));
-        let is_elsewhere = !history.0.contains_key(old) && history.0.keys().any(|it| *it != own);
+        let has_moved =
+            source.location.as_ref().is_some_and(|it| *it != config.repository.location());
+        let is_elsewhere =
+            !history.0.contains_key(old) && (has_moved || history.0.keys().any(|it| *it != own));
         if named.map_or(is_elsewhere, |named| !has_followed(&named))
             || history.successors(&own).next().is_some()
         {
@@ -135,7 +140,7 @@ impl Standby {
             () = self.until_writer(|now| now.is_none()) => {}
             () = self.task.run(|| Box::pin(attempt())) => {}
         }
-        self.retry_fence(config).await;
+        let _ = timeout(FENCE_RETRIES_MAX, self.retry_fence(config)).await;
     }
 
     pub(super) async fn until_writer(&self, is_reached: impl Fn(Option<u64>) -> bool) {
@@ -160,7 +165,10 @@ impl Standby {
             chain: source.base.as_ref().map(|base| base.after.chain),
             cluster: source.base.map(|base| base.after.cluster),
             lag_ms: match status.time_ms {
-                Some(time_ms) => self.task.kvs.now_ms().saturating_sub(time_ms + status.idle_ms),
+                Some(time_ms) => {
+                    self.task.kvs.now_ms().saturating_sub(time_ms + status.idle_ms)
+                        + status.records_lag_ms
+                }
                 None => self.started.elapsed().as_secs() * 1_000,
             },
             ..status

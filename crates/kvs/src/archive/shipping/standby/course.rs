@@ -84,6 +84,7 @@ impl Follower<'_> {
             }
         }
         let start = |source: &mut Source| {
+            source.load_began_ms = self.task.kvs.now_ms();
             let earlier = source.base.take().filter(|it| it.after.cluster != base.after.cluster);
             source.earlier_primaries.extend(earlier.map(|it| it.after.cluster));
             (source.base, source.load) = (Some(base), source.load + 1);
@@ -128,9 +129,14 @@ impl Follower<'_> {
                     succession.successor
                 ));
             } else {
-                other = self.newest_of(only_line(
-                    &self.repository.history_of(&succession.successor).await?,
-                ))?;
+                let bases = only_line(&self.repository.history_of(&succession.successor).await?);
+                if bases.is_empty() {
+                    fork = Some(format!(
+                        "cluster {} has replaced the primary, and has no backup here that the standby could follow; if it uses another location, set --standby-of to that, and start all nodes with empty data directories",
+                        succession.successor
+                    ));
+                }
+                other = self.newest_of(bases)?;
             }
         } else if lineage.is_abandoned(chain.chain) {
             let head = lineage.head_of(chain.chain);
@@ -165,7 +171,8 @@ impl Follower<'_> {
     pub(super) async fn record_positions(&self, base: &BaseId, is_loading: bool) {
         let (mut recorded, mut is_versioned) = (None::<(Position, Instant)>, false);
         loop {
-            let (status, now_ms) = (self.task.status(), self.task.kvs.now_ms());
+            let status = self.task.status();
+            let began_ms = self.task.source().map_or(0, |(_, source)| source.load_began_ms);
             let reached_ms = status.time_ms.filter(|_| {
                 status.last.is_in_chain_of(&base.after) && (recorded.is_some() || !is_loading)
             });
@@ -173,13 +180,17 @@ impl Follower<'_> {
                 Some(ms) => Position {
                     base: None,
                     segment: status.last,
-                    current_ms: ms.saturating_add(status.delay_ms),
+                    current_ms: ms.saturating_add(status.delay_ms).max(began_ms),
                 },
-                None => Position {
-                    base: is_loading.then(|| base.clone()),
+                None if is_loading => Position {
+                    base: Some(base.clone()),
                     segment: base.after.clone(),
-                    current_ms: now_ms,
+                    current_ms: began_ms,
                 },
+                None => {
+                    sleep(WATCH_INTERVAL / 10).await;
+                    continue;
+                }
             };
             let is_due = recorded.as_ref().is_none_or(|(last, at)| {
                 let has_moved = last.segment != position.segment

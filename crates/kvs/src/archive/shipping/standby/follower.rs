@@ -189,6 +189,8 @@ impl Follower<'_> {
             let idle_ms = last
                 .extension
                 .map_or(0, |it| it.due_ms.saturating_sub(complete_ms + USUAL_PAUSE_MS));
+            let records_lag_ms =
+                last.extension.map_or(0, |it| complete_ms.saturating_sub(it.records_ms));
             self.store_markers(markers, end, reached.time_ms).await?;
             // A round that is resumed has hidden its keys already.
             if reached.index == DONE {
@@ -208,8 +210,10 @@ impl Follower<'_> {
             reached = self.writer.set_checkpoint(end, DONE, time_ms).await?;
             // Another follower may be ahead.
             previous = previous.filter(|_| (reached.segment, reached.index) == (end, DONE));
-            self.task
-                .update(|it| (it.records_ms, it.idle_ms, it.error) = (records_ms, idle_ms, None));
+            self.task.update(|it| {
+                (it.records_ms, it.records_lag_ms) = (records_ms, records_lag_ms);
+                (it.idle_ms, it.error) = (idle_ms, None);
+            });
         }
         Ok(reached)
     }

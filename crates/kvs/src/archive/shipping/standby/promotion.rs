@@ -57,6 +57,7 @@ impl Standby {
             let begin = |source: &mut Source| {
                 source.promote_at_ms = Some(at_ms);
                 source.is_rehearsal |= options.is_rehearsal;
+                source.location = self.config.as_ref().map(|it| it.repository.location());
             };
             self.task.change(writer, Some(writer + 1), begin).await?;
         }
@@ -210,7 +211,9 @@ impl Singleton<StandbyStatus> {
         let Some(base) = &source.base else { return Ok(Fence::Skipped) };
         let succession =
             Succession { successor, last: base.after.at(source.last_segment), time_ms };
-        let mut fence = if source.is_rehearsal { Fence::Skipped } else { Fence::Pending };
+        // A primary below feature level 5 would ignore the promotion, and then obey it after its upgrade.
+        let is_skipped = source.is_rehearsal || !source.has_record_log;
+        let mut fence = if is_skipped { Fence::Skipped } else { Fence::Pending };
         let record = async {
             let Some(repository) = repository else { return Ok(()) };
             if fence == Fence::Pending {

@@ -55,8 +55,8 @@ pub struct StandbyStatus {
     pub time_ms: Option<u64>,
     /// The time of the records. With a primary below feature level 5, that is the time of the last base.
     pub records_ms: Option<u64>,
-    /// The time since `time_ms`, including the delay, or else since this node started. While the primary is idle, it counts from
-    /// its next report.
+    /// The time since `time_ms`, including the delay and the lag of shipped records, or else since this node started. While the
+    /// primary is idle, it counts from its next report.
     pub lag_ms: u64,
     /// The configured delay.
     pub delay_ms: u64,
@@ -70,6 +70,8 @@ pub struct StandbyStatus {
     pub(super) last: SegmentId,
     /// How long after `time_ms` an idle primary stays silent on purpose.
     pub(super) idle_ms: u64,
+    /// How far the records were behind the entities in the last round.
+    pub(super) records_lag_ms: u64,
 }
 
 impl Status for StandbyStatus {
@@ -90,12 +92,12 @@ impl Status for StandbyStatus {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Fence {
-    /// It doesn't: the promotion is a rehearsal, had no base, or was made by release 0.1.2.
+    /// It doesn't: the promotion is a rehearsal or had no base, or one of the clusters is below feature level 5.
     #[default]
     Skipped,
     /// The promotion is recorded in the primary's backup.
     Recorded,
-    /// The backup is unreachable or read-only. Nodes that still have the standby's settings keep trying.
+    /// The backup is unreachable or read-only. Nodes that still have the standby's settings keep trying for a day.
     Pending,
     /// The backup says that another standby has replaced the primary.
     Taken,
@@ -126,6 +128,8 @@ pub(super) struct Source {
     /// The base that the standby has started from, and how often it has started.
     pub(super) base: Option<BaseId>,
     pub(super) load: u64,
+    /// When it last started from a base.
+    pub(super) load_began_ms: u64,
     /// The clusters that it has followed before their successors.
     pub(super) earlier_primaries: Vec<String>,
     /// The last bases that turned out to be damaged.
@@ -139,6 +143,8 @@ pub(super) struct Source {
     /// The time that a promotion advances to.
     pub(super) promote_at_ms: Option<u64>,
     pub(super) is_rehearsal: bool,
+    /// The path or URL of the backup at the time of the promotion.
+    pub(super) location: Option<String>,
     pub(super) promotion: Option<Promotion>,
     /// The last segment that was applied before the promotion.
     pub(super) last_segment: u64,
