@@ -98,7 +98,7 @@ pub(super) const LAYERS: &[Layer] = &[
     ),
     row(
         "kvs-transfer",
-        "import and export: RDB, CSV and JSON files, and archives in S3",
+        "import and export: RDB, CSV and JSON files, archives in S3, and their encryption",
         &["kvs-store", "kvs-frontend"],
     ),
     row("kvs-redis", "the Redis port", &["kvs-store", "kvs-frontend", "kvs-transfer"]),

@@ -253,7 +253,7 @@ pub(super) const SERVER: &[Layer] = &[
     module("allocator", "the global allocator. **Invariant:** only `main.rs` declares it", &[]),
     module("binary", "what `main.rs` passes to the library", &[]),
     module("signals", "SIGTERM and SIGINT", &[]),
-    module("s3_flags", "the flags for S3-compatible storage", &[]),
+    module("s3_flags", "the flags for S3-compatible storage and for backup keys", &[]),
     module(
         "serve",
         "`kvs serve`: settings, logging and reloading",
