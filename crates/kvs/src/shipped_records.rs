@@ -6,21 +6,17 @@
 //!
 //! The copy comes second. So if a snapshot includes the entry, it has the chunks too.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use kvs_core::{Batch, CallOptions, Database, Dba, Key, Page, Result, Scan};
 use kvs_rng::coordinator::Ring;
 use kvs_rng::log::Logs;
+use kvs_rng::log::shipping::COPIES_WAIT;
 pub(crate) use kvs_rng::log::shipping::for_each_record;
 
 use crate::chunks::PREFIX;
 
 /// The partition of the entries that mark the start of a flush. No record is stored for them.
 pub(crate) const FLUSHES: &[u8] = b"\xffkvs/flushes";
-
-/// How long a replacing restore waits for the copies of the records that it is about to replace.
-const COPIES_WAIT: Duration = Duration::from_secs(2);
 
 /// The records of a ring.
 pub(crate) struct ShippedRecords {

@@ -192,6 +192,7 @@ impl Follower<'_> {
             let records_lag_ms =
                 last.extension.map_or(0, |it| complete_ms.saturating_sub(it.records_ms));
             self.store_markers(markers, end, reached.time_ms).await?;
+            self.note_records(records_ms.unwrap_or(0).max(base.time_ms), time_ms).await?;
             // A round that is resumed has hidden its keys already.
             if reached.index == DONE {
                 self.hide_restored_keys(reached.time_ms, time_ms).await?;
@@ -211,7 +212,7 @@ impl Follower<'_> {
             // Another follower may be ahead.
             previous = previous.filter(|_| (reached.segment, reached.index) == (end, DONE));
             self.task.update(|it| {
-                (it.records_ms, it.records_lag_ms) = (records_ms, records_lag_ms);
+                (it.records_ms, it.records_lag_ms) = (records_ms.or(it.records_ms), records_lag_ms);
                 (it.idle_ms, it.error) = (idle_ms, None);
             });
         }
@@ -231,6 +232,16 @@ impl Follower<'_> {
             }
         };
         self.task.change(self.writer.id, Some(self.writer.id), add).await
+    }
+
+    /// Ends the restores whose records are complete at `time_ms`.
+    async fn note_records(&self, records_ms: u64, time_ms: u64) -> Result<()> {
+        let mut unfinished = self.task.source()?.1.unfinished;
+        if !unfinished.note_records(records_ms, time_ms) {
+            return Ok(());
+        }
+        let note = |source: &mut Source| _ = source.unfinished.note_records(records_ms, time_ms);
+        self.task.change(self.writer.id, Some(self.writer.id), note).await
     }
 
     /// Refuses reads of the keys that the primary was restoring between these times, and serves all others.
