@@ -85,8 +85,7 @@ impl Shipper {
         if listed_at.elapsed() >= pause && last.number > 0 {
             let segments = timeout(LISTING_MAX, repository.all_segments(start)).await;
             let segments = segments.map_err(|late| repository.failed(&start.dir(), late.into()))?;
-            let count = listed.insert(segments?).len();
-            *self.audited.lock() = (Instant::now(), count);
+            listed = Some(segments?);
         }
         let inventory = repository.inventory(bases, listed.as_deref(), last).await?;
         let holes = inventory.problems.iter().filter_map(|(object, _)| match object {
@@ -106,6 +105,10 @@ impl Shipper {
             }
             None => false,
         };
+
+        if let Some(listed) = listed {
+            *self.audited.lock() = (Instant::now(), listed.len());
+        }
 
         let mut losses = Vec::from_iter(
             inventory.problems.iter().rev().take(LOSSES_MAX / 2).map(|it| it.1.clone()),

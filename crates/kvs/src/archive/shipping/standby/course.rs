@@ -169,7 +169,8 @@ impl Follower<'_> {
 
     /// Tells the primary's retention what the standby needs, starting with `base` if it is to be loaded. Never returns.
     pub(super) async fn record_positions(&self, base: &BaseId, is_loading: bool) {
-        let (mut recorded, mut is_versioned) = (None::<(Position, Instant)>, false);
+        let (mut recorded, mut is_versioned, mut failures) =
+            (None::<(Position, Instant)>, false, 0_u64);
         loop {
             let status = self.task.status();
             let began_ms = self.task.source().map_or(0, |(_, source)| source.load_began_ms);
@@ -193,10 +194,13 @@ impl Follower<'_> {
                 }
             };
             let is_due = recorded.as_ref().is_none_or(|(last, at)| {
-                let has_moved = last.segment != position.segment
-                    && !is_versioned
-                    && at.elapsed() >= POSITION_INTERVAL;
-                has_moved || last.base != position.base || at.elapsed() >= SLOW_POSITION_INTERVAL
+                let has_moved = last.segment != position.segment && !is_versioned;
+                let pause = match failures {
+                    0 if !has_moved => SLOW_POSITION_INTERVAL,
+                    1 => WATCH_INTERVAL,
+                    _ => POSITION_INTERVAL,
+                };
+                last.base != position.base || at.elapsed() >= pause
             });
             if is_due && let Ok((_, layout)) = self.task.ring() {
                 let stored = self
@@ -209,6 +213,7 @@ impl Follower<'_> {
                 if let Some(error) = error.filter(|_| before.is_none()) {
                     tracing::warn!(%error, "cannot record the standby's position, so the primary's retention doesn't wait for it");
                 }
+                failures = if stored.is_ok() { 0 } else { failures + 1 };
                 is_versioned = stored.unwrap_or(false);
                 recorded = Some((position, Instant::now()));
             }

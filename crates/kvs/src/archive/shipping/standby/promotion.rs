@@ -109,9 +109,10 @@ impl Standby {
             self.task.status().last,
         );
         let locate = async {
-            // Retention keeps the standby's segments even if their base is gone.
+            // Retention keeps the standby's segments even if their base is gone, provided that it knows the standby.
             if let Until::Time(ms) = until
                 && chain.is_some_and(|it| it.is_in_chain_of(&known))
+                && config.repository.exists(&known.name()).await?
                 && config.repository.end_ms(&known).await? >= Some(ms)
             {
                 return Ok(ms);
