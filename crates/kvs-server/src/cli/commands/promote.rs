@@ -50,8 +50,7 @@ pub(super) async fn run(args: PromoteArgs, target: &Target, out: &mut Output) ->
         format!("promoted: the cluster accepts writes{}", time.unwrap_or_default()),
         format!("{cluster}{}", source.as_deref().unwrap_or(" was a standby")),
     ];
-    let records_ms = promotion.records_ms.filter(|ms| *ms < promotion.time_ms);
-    lines.extend(records_ms.map(|ms| format!("plain records are older, as of {}", precise(ms))));
+    lines.extend(backup_status::old_records(promotion.records_ms, Some(promotion.time_ms)));
     out.line(lines.join("\n"), &Report { promotion: &promotion, successor: &cluster.id })?;
     out.flush()?;
     if let Some(warning) = warning(&promotion, until) {

@@ -17,7 +17,10 @@ async fn stop(primary: Primary) -> Arc<Objects> {
 async fn start_copy(storage: &Objects, name: &str) -> Kvs {
     let (from, to) = (storage.dir.path().join("node"), storage.dir.path().join(name));
     assert!(Command::new("cp").arg("-a").args([&from, &to]).status().unwrap().success());
-    Kvs::cluster(node_config(&to)).await.unwrap()
+    // With a key of its own, the copy can't find out from the network that the original is running.
+    let mut config = node_config(&to);
+    config.node.protect(format!("{name:-<32}").as_bytes()).unwrap();
+    Kvs::cluster(config).await.unwrap()
 }
 
 async fn latest_coins(primary: &Primary, chain: Option<u64>) -> Result<i64, ShippingError> {

@@ -1,5 +1,7 @@
 //! Objects that are lost or damaged, and those that are never stored.
 
+use futures_util::TryStreamExt;
+
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,6 +69,8 @@ async fn an_idle_ring_stores_no_segments_and_its_times_can_be_restored() {
     primary.add_base("base").await;
     let nodes = [start_node(&primary.dir().join("standby")).await];
     let (standby, _tasks) = primary.standby(&nodes).await;
+    // A bucket's first owner appends an entry, so all buckets get theirs now.
+    primary.kvs.names("").try_collect::<Vec<_>>().await.unwrap();
     primary.ship_coins(1).await;
     let quiet_ms = Some(primary.kvs.now_ms() + 1_000);
     until("the ring is idle", async || primary.status().until_ms > quiet_ms).await;

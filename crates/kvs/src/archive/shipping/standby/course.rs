@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use kvs_rng::log::shipping::ShippedEntry;
 use tokio::time::{Instant, sleep};
 
 use super::follower::Follower;
@@ -151,20 +152,29 @@ impl Follower<'_> {
         Ok(other.filter(|_| self.promote_at_ms.is_none()))
     }
 
-    /// Returns whether this standby has applied entries that the promoted one hasn't.
+    /// Returns whether this standby may have applied writes that the promoted one hasn't. A primary whose writes are stopped
+    /// still ships entries without any, when a bucket gets a new owner.
     async fn is_ahead_of(&self, succession: &Succession) -> Result<bool> {
         let (own, theirs) = (self.task.status(), &succession.last);
-        if own.time_ms <= Some(succession.time_ms) || own.last <= *theirs {
+        let Some(own_ms) = own.time_ms.filter(|ms| *ms > succession.time_ms) else {
             return Ok(false);
-        }
-        let offsets = async |id| {
-            Ok::<_, _>(
-                intact(self.repository.existing_segment(id).await)?.map(|it| it.header.offsets),
-            )
         };
-        let (own, theirs): (Result<_>, Result<_>) =
-            (offsets(&own.last).await, offsets(theirs).await);
-        Ok(own?.zip(theirs?).is_none_or(|(own, theirs)| own != theirs))
+        if !own.last.is_in_chain_of(theirs) {
+            return Ok(own.last > *theirs);
+        }
+        let is_extra = |entry: &ShippedEntry| {
+            entry.writes.is_some() && (succession.time_ms + 1..=own_ms).contains(&entry.time_ms)
+        };
+        for number in theirs.number.max(1)..=own.last.number {
+            let Some(segment) = self.repository.segment(&theirs.at(number)).await? else {
+                return Ok(true);
+            };
+            let (_, runs) = self.repository.entries(segment).await?;
+            if runs.iter().flat_map(|run| &run.entries).any(is_extra) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Tells the primary's retention what the standby needs, starting with `base` if it is to be loaded. Never returns.
