@@ -36,6 +36,9 @@ const RECORDS: [Workload; 1] =
 const KEYS: u64 = 50_000;
 /// The pause after a load. The last entries are shipped in one round, and deleted by the end of the next.
 const PAUSE: Duration = Duration::from_secs(6);
+/// The highest ratios on three nodes.
+const ENTITY_GOAL: f64 = 1.2;
+const RECORD_GOAL: f64 = 2.0;
 
 /// Returns each of the first [`KEYS`] keys once, and then random ones of those.
 fn existing(n: u64) -> u64 {
@@ -55,7 +58,7 @@ pub(super) async fn measure_entities(
     for (index, workload) in ENTITIES.iter().enumerate() {
         let what = format!("CPU per {}, {setup}", workload.name);
         let off = Some(("shipping off".to_owned(), cost(&off, index)?));
-        report.add(&what, "ns", off, cost(&on, index)?, None);
+        report.add(&what, "ns", off, cost(&on, index)?, (nodes > 1).then_some(ENTITY_GOAL));
     }
     Ok(())
 }
@@ -72,7 +75,13 @@ pub(super) async fn measure_records(settings: &Settings, report: &mut Report) ->
         on.push(run(settings, 3, true, &RECORDS).await?);
     }
     let (what, off) = ("CPU per RING.PUT, three nodes", cost(&off, 0)?);
-    report.add(what, "ns", Some(("shipping off".to_owned(), off)), cost(&on, 0)?, None);
+    report.add(
+        what,
+        "ns",
+        Some(("shipping off".to_owned(), off)),
+        cost(&on, 0)?,
+        Some(RECORD_GOAL),
+    );
     if baseline.is_some() {
         let earlier = Some(("the earlier release".to_owned(), cost(&earlier, 0)?));
         report.add(&format!("{what}, shipping off"), "ns", earlier, off, None);

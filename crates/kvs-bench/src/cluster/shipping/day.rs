@@ -24,6 +24,8 @@ use crate::report::Report;
 
 /// A day has a round every 3 seconds, and light traffic is one write a second.
 const ROUNDS: u64 = 28_800;
+/// The longest time for the replay.
+const GOAL_MS: f64 = 60_000.0;
 const WRITES_PER_ROUND: u64 = 3;
 /// The number of counters that the writes increment. They cover all buckets, whose offsets are most of a small segment.
 const COUNTERS: u64 = 10_000;
@@ -52,7 +54,7 @@ pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result 
     let scaled = if rounds < ROUNDS { format!(", scaled from {rounds}") } else { String::new() };
     let latency_ms = LATENCY.as_millis();
     let what = format!("replay of a day at {latency_ms} ms per request, {ROUNDS} segments{scaled}");
-    report.value(&what, "ms", millis(took) * ROUNDS as f64 / rounds as f64);
+    report.bounded(&what, "ms", GOAL_MS, millis(took) * ROUNDS as f64 / rounds as f64);
     Ok(())
 }
 

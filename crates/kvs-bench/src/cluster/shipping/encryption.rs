@@ -14,6 +14,8 @@ use crate::report::Report;
 
 /// Encryption costs by the byte, so large random values show more of it than small or compressible ones.
 const KEYS: u64 = 100_000;
+/// The highest ratio to an unencrypted save.
+const GOAL: f64 = 1.1;
 const VALUE_BYTES: usize = 1_000;
 /// The number of saves of each kind in a run.
 const SAVES: u32 = 4;
@@ -52,7 +54,7 @@ pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result 
         let [plain, encrypted] =
             [&plain, &encrypted].map(|saves| median(&Vec::from_iter(saves.iter().map(field))));
         let (plain, encrypted) = plain.zip(encrypted).ok_or("no saves")?;
-        report.add(what, unit, Some(("unencrypted".to_owned(), plain)), encrypted, None);
+        report.add(what, unit, Some(("unencrypted".to_owned(), plain)), encrypted, Some(GOAL));
         Ok(())
     };
     record("CPU of an encrypted save, client and nodes", "ms", |saved| saved.cpu_ms)?;

@@ -6,7 +6,7 @@ use futures_util::future::try_join;
 use tokio::time::sleep;
 
 use super::writer::{self, Kind};
-use super::{Settings, millis, rings};
+use super::{LOSS_GOAL_MS, Settings, millis, rings};
 use crate::Result;
 use crate::cluster::process::output_and_peak;
 use crate::measure::now;
@@ -14,6 +14,8 @@ use crate::report::Report;
 
 /// How long the load continues after a switch.
 const AFTER_SWITCH: Duration = Duration::from_secs(3);
+const PROMOTION_GOAL_MS: f64 = 10_000.0;
+const PAUSE_GOAL_MS: f64 = 15_000.0;
 
 pub(super) async fn measure_loss(settings: &Settings, report: &mut Report) -> Result {
     let backup = tempfile::tempdir()?;
@@ -39,10 +41,10 @@ pub(super) async fn measure_loss(settings: &Settings, report: &mut Report) -> Re
     for kind in Kind::ALL {
         let oldest = writes.missing(kind, to).await?.into_iter().min().unwrap_or(killed);
         let what = format!("{} lost with the primary, age of the oldest", kind.plural());
-        report.value(&what, "ms", millis(killed.saturating_duration_since(oldest)));
+        report.bounded(&what, "ms", LOSS_GOAL_MS, millis(killed.saturating_duration_since(oldest)));
     }
-    report.value("longest lag of the backup before that", "ms", lag_ms);
-    report.value("promotion, until the first write", "ms", millis(took));
+    report.bounded("longest lag of the backup before that", "ms", LOSS_GOAL_MS, lag_ms);
+    report.bounded("promotion, until the first write", "ms", PROMOTION_GOAL_MS, millis(took));
     Ok(())
 }
 
@@ -74,7 +76,12 @@ pub(super) async fn measure_switch(settings: &Settings, report: &mut Report) -> 
         pause = pause.max(longest?);
     }
     report.value("planned switch, acknowledged writes lost", "writes", lost as f64);
-    report.value("planned switch, longest pause of the writes", "ms", millis(pause));
+    report.bounded(
+        "planned switch, longest pause of the writes",
+        "ms",
+        PAUSE_GOAL_MS,
+        millis(pause),
+    );
     report.value("planned switch, time of the command", "ms", millis(took));
     if lost > 0 {
         return Err(format!("the planned switch has lost {lost} acknowledged writes").into());

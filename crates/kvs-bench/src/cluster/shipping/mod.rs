@@ -25,6 +25,8 @@ use crate::report::Report;
 
 /// Segments are compressed, so a constant value would flatter them.
 const SET: &str = "SET {key} {random}";
+/// The most recent writes that a lost primary may take with it.
+const LOSS_GOAL_MS: f64 = 10_000.0;
 
 /// Options of the benchmark.
 #[derive(Args, Clone)]

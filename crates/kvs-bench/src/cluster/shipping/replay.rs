@@ -8,7 +8,7 @@ use std::time::Duration;
 use redis::cmd;
 use serde::Deserialize;
 
-use super::{SET, Settings, millis, rings, send_for};
+use super::{LOSS_GOAL_MS, SET, Settings, millis, rings, send_for};
 use crate::Result;
 use crate::cluster::pipeline::{Load, scattered};
 use crate::cluster::process::output_and_peak;
@@ -18,6 +18,8 @@ use crate::report::Report;
 
 /// Deep pipelines give the highest rate.
 const DEPTH: usize = 64;
+/// The lowest ratio of a replay's rate to the primary's.
+const RATE_GOAL: f64 = 3.0;
 /// The keys that are written before and after the load, each in a round of its own.
 const FIRST: &str = "first";
 const LAST: &str = "last";
@@ -48,7 +50,7 @@ pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result 
     let warm_up = send_for(load, 0, settings.time() / 5, scattered).await?;
     let writes = 10 * warm_up;
     let (sent, lag_ms) = rings::with_lag(&primary, load.send(warm_up..writes, scattered)).await?;
-    report.value("longest lag of the backup at the highest rate", "ms", lag_ms);
+    report.bounded("longest lag of the backup at the highest rate", "ms", LOSS_GOAL_MS, lag_ms);
     rings::until_shipped(&primary).await?;
     rings::write(&primary, LAST).await?;
     rings::until_shipped(&primary).await?;
@@ -56,7 +58,12 @@ pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result 
 
     let long = replay(settings, backup.path(), writes).await?;
     let mut record = |what: &str, (took, peak_kib): (Duration, u64)| {
-        report.compare(what, ("the primary", sent.speed), Speed::new(writes, took), None);
+        report.compare(
+            what,
+            ("the primary", sent.speed),
+            Speed::new(writes, took),
+            Some(RATE_GOAL),
+        );
         report.add(
             &format!("{what}, peak memory"),
             "MiB",
