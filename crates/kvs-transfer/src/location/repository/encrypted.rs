@@ -12,8 +12,10 @@ use kvs::env::blocking;
 use super::Condition;
 use super::staging::Staging;
 use crate::location::encryption::{self, KeyFile};
+use crate::location::name::ENCRYPTED_SUFFIX;
 
 const SEGMENT_SUFFIX: &str = ".segment";
+const FIRST_SEGMENT_SUFFIX: &str = "-000000000001.segment";
 
 pub(super) struct Encrypted {
     pub(super) inner: Box<dyn Storage>,
@@ -23,6 +25,23 @@ pub(super) struct Encrypted {
 }
 
 impl Encrypted {
+    /// Fails if `name` begins a chain in plaintext, although its cluster has an encrypted archive here. For a later segment, the
+    /// shipper has had to read the one before it.
+    async fn check_missing_key(&self, name: &str) -> io::Result<()> {
+        if self.keys.is_some() || !name.ends_with(FIRST_SEGMENT_SUFFIX) {
+            return Ok(());
+        }
+        let cluster = format!("-{}-", name.rsplit('/').nth(1).unwrap_or_default());
+        let files = self.inner.list("", "").await?;
+        match files.iter().find(|it| it.contains(&cluster) && it.ends_with(ENCRYPTED_SUFFIX)) {
+            Some(archive) => Err(explain_missing_key(io::Error::new(
+                ErrorKind::PermissionDenied,
+                format!("this node has no --backup-key-file, but {archive} is encrypted"),
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// Returns the bytes to store for an object.
     async fn seal(&self, name: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         let Some(keys) = self.keys.clone().filter(|_| name.ends_with(SEGMENT_SUFFIX)) else {
@@ -58,6 +77,7 @@ impl Storage for Encrypted {
     }
 
     async fn create(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
+        self.check_missing_key(name).await?;
         let bytes = self.seal(name, bytes).await?;
         self.inner.create(name, bytes).await
     }
@@ -136,6 +156,16 @@ mod tests {
             may_encrypt: Arc::new(move || may_encrypt),
             staging: Staging::new(Some(dir.join("staging")), reserve),
         }
+    }
+
+    #[tokio::test]
+    async fn a_node_without_the_key_begins_no_chain_beside_an_encrypted_archive() {
+        let dir = tempfile::tempdir().unwrap();
+        let plain = storage(dir.path(), None, true);
+        plain.create("kvs-ab-20260530T190000Z.zip.age", Vec::new()).await.unwrap();
+        let refused = plain.create("log/ab/000001-000000000001.segment", Vec::new()).await;
+        assert_eq!(refused.unwrap_err().kind(), ErrorKind::PermissionDenied);
+        assert!(plain.create("log/cd/000001-000000000001.segment", Vec::new()).await.unwrap());
     }
 
     #[tokio::test]
