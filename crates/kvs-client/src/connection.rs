@@ -304,7 +304,7 @@ impl Connection {
     }
 
     /// Stops a primary's writes for a switch to the standby whose cluster id is `standby`. Returns a Unix time in milliseconds that
-    /// includes all writes, up to which the standby should be promoted.
+    /// includes all writes. Promote the standby once its entities and records have reached that time.
     ///
     /// The writes may stay stopped after an error. Then repeat the call, or call [`resume_primary`](Self::resume_primary).
     ///

@@ -55,6 +55,9 @@ pub struct WritesStopped {
     pub at_ms: u64,
     /// Whether the backup says that the standby has been promoted. Until then, a planned switch is in progress.
     pub is_promoted: bool,
+    /// A time that includes all writes, once a planned switch has shipped them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shipped_ms: Option<u64>,
 }
 
 /// The status of a cluster that follows the continuous backup of another.
@@ -122,7 +125,8 @@ impl From<shipping::ShippingStatus> for ContinuousBackup {
 
 impl From<shipping::WriteStop> for WritesStopped {
     fn from(stop: shipping::WriteStop) -> Self {
-        Self { successor: stop.successor, at_ms: stop.at_ms, is_promoted: stop.is_promoted }
+        let shipping::WriteStop { successor, at_ms, is_promoted, shipped_ms } = stop;
+        Self { successor, at_ms, is_promoted, shipped_ms }
     }
 }
 

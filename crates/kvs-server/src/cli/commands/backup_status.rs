@@ -18,7 +18,7 @@ use super::ring::ClusterName;
 use crate::cli::target::Target;
 
 /// Plain records are shipped a little after the other data. Their time is shown only if they are further behind than this.
-const RECORDS_LAG_MS: u64 = 10_000;
+pub(super) const RECORDS_LAG_MS: u64 = 10_000;
 
 /// Labels and texts. A line without a text is not printed.
 type Lines = Vec<(&'static str, Option<String>)>;

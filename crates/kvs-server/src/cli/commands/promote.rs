@@ -92,7 +92,7 @@ pub(super) fn fence_note(fence: Fence) -> &'static str {
             "the old primary will refuse writes once it sees this promotion at the backup's location. Until then, keep the old primary from taking writes: they no longer reach this cluster"
         }
         Fence::Pending => {
-            "the old primary will NOT refuse writes yet, because the backup's location is unreachable or read-only; this cluster keeps trying to record the promotion there. You must keep the old primary from taking writes: stop its nodes, or cut its clients off"
+            "the old primary will NOT refuse writes yet, because the backup's location is unreachable or read-only; this cluster keeps trying to record the promotion there for a day. You must keep the old primary from taking writes: stop its nodes, or cut its clients off"
         }
         Fence::Skipped => {
             "the old primary will NOT refuse writes. You must keep the old primary from taking writes: stop its nodes, or cut its clients off. Its writes no longer reach this cluster"

@@ -198,19 +198,23 @@ impl Switch {
                 }
                 Some(self.hand_over(primary).await?)
             }
-            None => stop.map(|it| it.at_ms),
+            None => stop.and_then(|it| it.shipped_ms),
         };
         let promotion = self.promote().await?;
-        let time = precise(promotion.time_ms);
+        let reached_ms = promotion.time_ms.min(promotion.records_ms.unwrap_or(0));
+        let time = precise(reached_ms);
         match stopped_ms {
             _ if promotion.cluster.as_ref() != Some(&old.id) => Err(Failure::Refused(format!(
                 "{new} in --to is not a standby of {old}. {UNCHANGED}"
             ))),
-            Some(ms) if promotion.time_ms >= ms && promotion.is_consistent => Ok(promotion),
+            Some(ms) if reached_ms >= ms && promotion.is_consistent => Ok(promotion),
             Some(ms) => Err(incomplete(format!(
                 "{new} accepts writes, but may lack some: it was promoted with {}data as of {time}, and {old} accepted writes until {}. The old primary refuses writes now, and `kvs dump replay` recovers them from its backup",
                 if promotion.is_consistent { "the " } else { "inconsistent " },
                 precise(ms)
+            ))),
+            None if stop.is_some() => Err(incomplete(format!(
+                "{new} accepts writes, but may lack those after {time}: it was promoted before {old} had confirmed that all were shipped. The old primary refuses writes now, and `kvs dump replay` recovers them from its backup"
             ))),
             None => Err(Failure::Refused(format!(
                 "{new} was promoted without a switch, and lacks the writes of {old} after {time}. Both clusters may be accepting writes; see `kvs dump status`. To switch, start the standby again with empty data directories. {UNCHANGED}"

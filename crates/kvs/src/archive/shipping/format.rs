@@ -173,6 +173,8 @@ pub(super) struct Extension {
     pub(super) records_ms: u64,
     /// When the writer means to store its next object.
     pub(super) due_ms: u64,
+    /// The time of the records before this round. After idle time, that is later than the previous segment says.
+    pub(super) earlier_records_ms: u64,
 }
 
 /// An object whose checksum is verified.
@@ -228,10 +230,15 @@ pub(super) fn decode<H: DeserializeOwned>(bytes: &[u8]) -> Result<Object<H>, Str
 
 impl Segment {
     /// Returns the time of the records once the chain is applied up to `time_ms`. If that is inside this segment's round, only
-    /// earlier rounds can tell, because the copy of a write may come any time after it.
+    /// the earlier round can tell, because the copy of a write may come any time after it.
     pub(super) fn records_at(&self, time_ms: u64) -> Option<u64> {
-        let extension = self.extension.filter(|_| self.header.complete_ms <= time_ms)?;
-        Some(extension.records_ms.min(time_ms))
+        let extension = self.extension?;
+        let is_applied = self.header.complete_ms <= time_ms;
+        Some(time_ms.min(if is_applied {
+            extension.records_ms
+        } else {
+            extension.earlier_records_ms
+        }))
     }
 
     /// Returns the size of the compressed entries.
@@ -328,12 +335,18 @@ mod tests {
         let id = SegmentId { cluster: "ab".to_owned(), chain: 2, number: 3 };
         assert_eq!(id.watermark_name(), "log/ab/000002.watermark");
         let header = Header { id, complete_ms: 9, ends_round: true, ..Header::default() };
-        let extension = Some(Extension { level: 5, writer: 6, records_ms: 8, due_ms: 12 });
+        let extension = Some(Extension {
+            level: 5,
+            writer: 6,
+            records_ms: 8,
+            due_ms: 12,
+            earlier_records_ms: 7,
+        });
         let bytes =
-            with_checksum(&[b"kvslog\x02\x02ab\x02\x03", &[0; 32], &[9, 1, 0, 5, 6, 8, 12]]);
+            with_checksum(&[b"kvslog\x02\x02ab\x02\x03", &[0; 32], &[9, 1, 0, 5, 6, 8, 12, 7]]);
         assert_eq!(encode(&header, extension, &[]).unwrap().0, bytes);
         let segment: Segment = decode(&bytes).unwrap();
-        assert_eq!([8, 9].map(|ms| segment.records_at(ms)), [None, Some(8)]);
+        assert_eq!([8, 9].map(|ms| segment.records_at(ms)), [Some(7), Some(8)]);
         assert_eq!((segment.header, segment.extension), (header, extension));
     }
 }

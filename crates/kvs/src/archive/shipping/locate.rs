@@ -85,6 +85,8 @@ pub struct RestorePoint {
     pub warning: Option<String>,
     /// Whether the records are those of the base, as they are below feature level 5.
     pub has_old_records: bool,
+    /// The time up to which a standby had the cluster's writes when it took its place.
+    pub replaced_ms: Option<u64>,
     /// The latest time that the records can have. It is `None` below feature level 5.
     pub records_ms: Option<u64>,
     pub(super) base: BaseId,
@@ -119,6 +121,7 @@ pub(super) struct Chain {
 pub(super) struct Selected {
     pub(super) chains: Vec<Chain>,
     warning: Option<String>,
+    replaced_ms: Option<u64>,
 }
 
 impl Repository {
@@ -137,7 +140,7 @@ impl Repository {
         known: Option<&SegmentId>,
     ) -> Result<RestorePoint> {
         let wanted = if let Until::Time(ms) = until { Some(ms) } else { None };
-        let Selected { mut chains, warning } =
+        let Selected { mut chains, warning, replaced_ms } =
             self.select(selector, wanted.unwrap_or(u64::MAX), known).await?;
         let outside = ShippingError::OutsideSpan {
             time_ms: wanted.unwrap_or_default(),
@@ -166,6 +169,7 @@ impl Repository {
             span,
             warning,
             has_old_records,
+            replaced_ms,
             base,
             older_bases: bases,
             last,
@@ -200,7 +204,8 @@ impl Repository {
                 cluster: Some(id.clone()),
             });
         }
-        Ok(Selected { chains: self.chains(&bases, known).await?, warning })
+        let replaced_ms = cluster.succession.as_ref().map(|it| it.time_ms);
+        Ok(Selected { chains: self.chains(&bases, known).await?, warning, replaced_ms })
     }
 
     async fn select_cluster<'a>(

@@ -121,9 +121,9 @@ impl Repository {
             unfinished.forget_before(header.complete_ms.min(time_ms));
             omitted_ms = omitted_ms.min(first_copy_after(&runs, time_ms));
             // The time of a round's records holds only if none of its copies is left out.
-            if header.complete_ms < omitted_ms {
-                records_ms = records_ms.max(segment.records_at(header.complete_ms));
-            }
+            let applied_ms =
+                if header.complete_ms < omitted_ms { header.complete_ms } else { time_ms };
+            records_ms = records_ms.max(segment.records_at(applied_ms));
             for run in runs {
                 let bucket = run.bucket;
                 for (_, writes) in cut.select(run) {

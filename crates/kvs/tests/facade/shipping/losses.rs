@@ -86,8 +86,12 @@ async fn an_idle_ring_stores_no_segments_and_its_times_can_be_restored() {
         (coins(&copy, "bank").await, replayed.time_ms, replayed.records_ms),
         (1, idle_ms, idle_ms)
     );
+    let checked_ms = primary.status().until_ms.unwrap().min(idle_ms);
+    primary.kvs.put("record", &1).await.unwrap();
     primary.ship_coins(2).await;
-    assert_eq!(coins(&primary.replayed(Until::Time(idle_ms)).await, "bank").await, 1);
+    let (copy, replayed) =
+        primary.replay(&Selector::default(), Until::Time(idle_ms)).await.unwrap();
+    assert!(coins(&copy, "bank").await == 1 && replayed.records_ms >= checked_ms);
     promote(&standby, true).await;
     assert_eq!(coins(&nodes[0], "bank").await, 2);
 }

@@ -14,6 +14,7 @@ use kvs_transfer::location::{LocalArchive, shipping_failure};
 use super::{describe, unchanged, warn_of_fork};
 use crate::cli::args::RestoreArgs;
 use crate::cli::args::point_in_time::{ReplayArgs, UntilArg};
+use crate::cli::commands::backup_status::RECORDS_LAG_MS;
 use crate::cli::commands::backups::{check_destination, report, send, stage};
 use crate::cli::commands::restore::{
     Prepared, Source, needs_confirmation, precise, records_note, records_time, target_cluster,
@@ -21,9 +22,6 @@ use crate::cli::commands::restore::{
 };
 use crate::cli::target::Target;
 use crate::signals::Signals;
-
-/// Records are copied into the log shortly after each write. Only a longer delay is worth reporting.
-const RECORDS_LAG_MS_MAX: u64 = 10_000;
 
 /// `kvs dump replay`
 pub(crate) async fn run(args: ReplayArgs, target: &Target, out: &mut Output) -> Result {
@@ -151,7 +149,7 @@ fn describe_source(point: &RestorePoint, replayed: &Replayed) -> String {
     let source = format!("from: {}", describe(&point.span));
     if point.has_old_records {
         format!("{source}\n{}", records_note(replayed.records_ms))
-    } else if replayed.time_ms.saturating_sub(replayed.records_ms) > RECORDS_LAG_MS_MAX {
+    } else if replayed.time_ms.saturating_sub(replayed.records_ms) > RECORDS_LAG_MS {
         format!("{source}\n{}", records_time(replayed.records_ms))
     } else {
         source

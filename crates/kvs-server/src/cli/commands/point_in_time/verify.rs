@@ -39,9 +39,13 @@ pub(crate) async fn run(args: &VerifyArgs, out: &mut Output) -> Result {
             .is_none_or(|it| it.span.cluster == span.cluster && it.span.chain == span.chain)
     };
     let latest_ms = report.spans.iter().filter(is_current).map(|span| span.until_ms).max();
-    // Records that have stopped arriving make the backup too old.
-    let records_ms = head.as_ref().and_then(|it| it.records_ms).unwrap_or(u64::MAX);
-    let problem = problem(args, &report, latest_ms.map(|ms| ms.min(records_ms)), now_ms);
+    // A cluster that has been replaced may keep shipping, and so may one whose records have stopped arriving.
+    let limits = head.iter().flat_map(|it| [it.replaced_ms, it.records_ms]).flatten();
+    let current_ms = latest_ms.map(|ms| limits.fold(ms, u64::min));
+    let mut problem = problem(args, &report, current_ms, now_ms);
+    if let Some(warning) = head.and_then(|it| it.warning.filter(|_| it.replaced_ms.is_some())) {
+        problem = problem.map(|problem| format!("{problem}. Note that {warning}"));
+    }
     let printed = match out.is_json() {
         true => out.json(&Verified { ok: problem.is_none(), latest_ms, report: &report }),
         false => print(args, &report, out),

@@ -46,6 +46,8 @@ pub(super) struct Tail {
     pub(super) segment_ms: u64,
     /// These are `None` or 0 below feature level 5.
     pub(super) records_ms: Option<u64>,
+    /// The time of the records in the last round, which an idle ring may not have stored.
+    pub(super) checked_ms: u64,
     writer: Option<u64>,
     due_ms: u64,
 }
@@ -61,6 +63,7 @@ impl Tail {
     pub(super) fn extend(&mut self, watermark: &Header, extension: Option<Extension>) {
         self.header.complete_ms = watermark.complete_ms;
         self.records_ms = extension.map(|it| it.records_ms);
+        self.checked_ms = self.records_ms.unwrap_or(0);
         (self.writer, self.due_ms) =
             (extension.map(|it| it.writer), extension.map_or(0, |it| it.due_ms));
     }

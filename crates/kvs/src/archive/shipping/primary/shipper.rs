@@ -161,13 +161,19 @@ impl Shipper {
     }
 
     /// Returns what the objects of this node add to their headers, from feature level 5 on.
-    pub(super) fn extension(&self, records_ms: u64, due_ms: u64) -> Result<Option<Extension>> {
+    pub(super) fn extension(
+        &self,
+        earlier_records_ms: u64,
+        records_ms: u64,
+        due_ms: u64,
+    ) -> Result<Option<Extension>> {
         let (level, writer) = (self.task.ring()?.1.level(), self.peers.writer);
         Ok((level >= Level::V5).then_some(Extension {
             level: level.number(),
             writer,
             records_ms,
             due_ms,
+            earlier_records_ms,
         }))
     }
 
@@ -244,6 +250,7 @@ impl Shipper {
                     return self.vanished(&earlier).await.map(Some);
                 }
             }
+            tail.checked_ms = records_ms;
             if !is_empty {
                 (idle.since, idle.due) = (began, began);
             }
@@ -292,7 +299,8 @@ impl Shipper {
             ends_round: round.is_complete(),
             offsets: round.offsets.clone(),
         };
-        let extension = self.extension(records_ms, round.until_ms + millis(INTERVAL))?;
+        let extension =
+            self.extension(tail.checked_ms, records_ms, round.until_ms + millis(INTERVAL))?;
         // The level may have been raised during the round.
         if extension.is_some() && !self.is_writer()? {
             return Ok(false);
@@ -346,7 +354,9 @@ impl Shipper {
             ends_round: true,
             ..Header::default()
         };
-        let extension = self.extension(records_ms, round.until_ms + millis(pause + INTERVAL))?;
+        // Without entries, the time of the records holds for the whole round.
+        let extension =
+            self.extension(records_ms, records_ms, round.until_ms + millis(pause + INTERVAL))?;
         let (bytes, _) = format::encode(&header, extension, &[])?;
         idle.is_versioned = repository.replace(&id.watermark_name(), bytes).await?;
         idle.due = Instant::now() + pause;

@@ -17,6 +17,8 @@ pub struct WriteStop {
     pub at_ms: u64,
     /// Whether the backup says that the standby has been promoted. Until then, a planned switch is in progress.
     pub is_promoted: bool,
+    /// A time that includes all writes, once a planned switch has shipped them.
+    pub shipped_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -27,8 +29,8 @@ pub(super) struct Primary {
     /// The last processes that have shipped, oldest first. A copy of the ring doesn't know those that came after it.
     pub(super) writers: Vec<u64>,
     pub(super) write_stop: Option<WriteStop>,
-    /// The successor that an operator has overruled by force, and when. Its promotion may still be recorded in the backup.
-    pub(super) overruled: Option<(String, u64)>,
+    /// The promoted successor that an operator has overruled. Its promotion may still be recorded in the backup.
+    pub(super) overruled: Option<String>,
 }
 
 impl Fields for Primary {}

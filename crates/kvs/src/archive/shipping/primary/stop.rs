@@ -138,15 +138,20 @@ impl Shipper {
         }
         if !layout.is_stopped_primary() {
             tracing::warn!(successor, "stopping writes for a switch to a standby");
-            self.set_write_stop(&layout, Some((successor, false)), None).await?;
+            let stop = self.new_stop(successor);
+            self.change(&layout, |primary| primary.write_stop = Some(stop)).await?;
         }
         node.await_shipping_state().await?;
         let until_ms = self.ship_last_writes().await?;
-        if self.write_stop().is_none() {
-            return Err(refused("an operator has resumed the writes"));
-        }
-        if self.task.ring()?.1.shipping().chain != layout.shipping().chain {
+        let (chain, (_, layout)) = (layout.shipping().chain, self.task.ring()?);
+        let stop = Primary::of(layout.shipping())?.write_stop;
+        let stop = stop.ok_or_else(|| refused("an operator has resumed the writes"))?;
+        if layout.shipping().chain != chain {
             return Err(refused("the backup has had a gap, so the standby needs a new base"));
+        }
+        if stop.shipped_ms.is_none() {
+            let stop = WriteStop { shipped_ms: Some(until_ms), ..stop };
+            self.change(&layout, |primary| primary.write_stop = Some(stop)).await?;
         }
         Ok(until_ms)
     }
@@ -170,8 +175,13 @@ impl Shipper {
             )));
         }
         tracing::warn!(successor = stop.successor, "resuming writes");
-        let overruled = is_forced.then(|| (stop.successor, self.task.kvs.now_ms()));
-        self.set_write_stop(&layout, None, overruled).await?;
+        let resume = |primary: &mut Primary| {
+            primary.write_stop = None;
+            if stop.is_promoted {
+                primary.overruled = Some(stop.successor);
+            }
+        };
+        self.change(&layout, resume).await?;
         self.check_promotion().await;
         Ok(true)
     }
@@ -194,12 +204,11 @@ impl Shipper {
             return Ok(());
         }
         let (repository, cluster) = (self.repository()?, SegmentId::start_of(&layout).cluster);
-        let Some(Succession { successor, time_ms, .. }) = repository.succession(&cluster).await?
-        else {
+        let Some(Succession { successor, .. }) = repository.succession(&cluster).await? else {
             return Ok(());
         };
-        let overruled = Primary::of(layout.shipping())?.overruled;
-        if overruled.is_some_and(|(id, at_ms)| id == successor && time_ms <= at_ms) {
+        let Primary { overruled, write_stop, .. } = Primary::of(layout.shipping())?;
+        if overruled.as_ref() == Some(&successor) {
             // If the storage refuses this, the next round tries again.
             let _ =
                 timeout(CHECK_MAX, repository.delete(DIR, vec![Succession::file(&cluster)])).await;
@@ -209,24 +218,21 @@ impl Shipper {
             successor,
             "a standby has been promoted in place of this cluster, which now refuses writes"
         );
-        self.set_write_stop(&layout, Some((successor, true)), None).await
+        let stop = write_stop.unwrap_or_else(|| self.new_stop(successor.clone()));
+        let stop = WriteStop { successor, is_promoted: true, ..stop };
+        self.change(&layout, |primary| primary.write_stop = Some(stop)).await
     }
 
-    /// Stops the writes for a successor, which may have been promoted, or else resumes them.
-    async fn set_write_stop(
-        &self,
-        layout: &Layout,
-        successor: Option<(String, bool)>,
-        overruled: Option<(String, u64)>,
-    ) -> Result<()> {
-        let (state, at_ms) =
-            (layout.shipping(), self.write_stop().map_or(self.task.kvs.now_ms(), |it| it.at_ms));
-        let write_stop =
-            successor.map(|(successor, is_promoted)| WriteStop { successor, at_ms, is_promoted });
-        let next = Shipping { standby_writer: write_stop.as_ref().map(|_| 1), ..state.clone() };
-        let primary = Primary::of(state)?;
-        let overruled = overruled.or(primary.overruled.clone());
-        let next = Primary { write_stop, overruled, ..primary }.stored_in(&next)?;
-        Ok(self.task.ring()?.0.set_shipping(state.clone(), next).await?)
+    fn new_stop(&self, successor: String) -> WriteStop {
+        WriteStop { successor, at_ms: self.task.kvs.now_ms(), is_promoted: false, shipped_ms: None }
+    }
+
+    /// Changes the primary's state, provided that it is still that of `layout`. The ring refuses writes while it has a stop.
+    async fn change(&self, layout: &Layout, change: impl FnOnce(&mut Primary)) -> Result<()> {
+        let (state, mut primary) = (layout.shipping(), Primary::of(layout.shipping())?);
+        change(&mut primary);
+        let next =
+            Shipping { standby_writer: primary.write_stop.as_ref().map(|_| 1), ..state.clone() };
+        Ok(self.task.ring()?.0.set_shipping(state.clone(), primary.stored_in(&next)?).await?)
     }
 }

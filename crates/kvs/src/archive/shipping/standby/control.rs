@@ -140,7 +140,11 @@ impl Standby {
             () = self.until_writer(|now| now.is_none()) => {}
             () = self.task.run(|| Box::pin(attempt())) => {}
         }
-        let _ = timeout(FENCE_RETRIES_MAX, self.retry_fence(config)).await;
+        if timeout(FENCE_RETRIES_MAX, self.retry_fence(config)).await.is_err() {
+            tracing::error!(
+                "the promotion could not be recorded at the backup's location for a day, so the old primary won't refuse writes; restart a node to try again"
+            );
+        }
     }
 
     pub(super) async fn until_writer(&self, is_reached: impl Fn(Option<u64>) -> bool) {

@@ -22,6 +22,8 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 /// How often a changed position is recorded, and how often in a storage that keeps every version, or without a change.
 const POSITION_INTERVAL: Duration = Duration::from_secs(60);
 const SLOW_POSITION_INTERVAL: Duration = Duration::from_secs(3_600);
+/// How long the primary's successor may take to begin its own backup.
+const SUCCESSOR_WAIT_MS: u64 = 20_000;
 /// The number of damaged bases that a standby remembers.
 const DAMAGED_MAX: usize = 8;
 
@@ -130,8 +132,12 @@ impl Follower<'_> {
                     succession.successor
                 ));
             } else {
-                let bases = only_line(&self.repository.history_of(&succession.successor).await?);
-                if bases.is_empty() {
+                let successor = self.repository.history_of(&succession.successor).await?;
+                let bases = only_line(&successor);
+                // A successor that ships here has a chain within seconds, but its first base may take long.
+                let is_awaited = self.task.kvs.now_ms() < succession.time_ms + SUCCESSOR_WAIT_MS
+                    || successor.bases.is_empty() && successor.lineage.chains().next().is_some();
+                if bases.is_empty() && !is_awaited {
                     fork = Some(format!(
                         "cluster {} has replaced the primary, and has no backup here that the standby could follow; if it uses another location, set --standby-of to that, and start all nodes with empty data directories",
                         succession.successor

@@ -90,6 +90,11 @@ impl Follower<'_> {
     /// is the segment that was needed, or `None` if the base was.
     async fn follow_chain(&self, base: &BaseId, next: &mut Option<SegmentId>) -> Result<()> {
         let (reached, writer) = (self.writer.checkpoint().await?, self.writer.id);
+        let is_loading = reached.load != self.writer.load || reached.segment == 0;
+        // A forced promotion must not need the storage.
+        if !is_loading && self.promote_at_ms != Some(0) && self.task.status().records_ms.is_none() {
+            self.recall_records(&base.after.at(reached.segment), reached.time_ms).await?;
+        }
         if self.is_promotable(reached) {
             return self.task.finish(writer, reached, Some(self.repository)).await;
         }
@@ -97,7 +102,6 @@ impl Follower<'_> {
         if self.task.source()?.1.loader != me {
             return self.task.change(writer, Some(writer + 1), |source| source.loader = me).await;
         }
-        let is_loading = reached.load != self.writer.load || reached.segment == 0;
         if is_loading {
             self.task.update(|status| status.last = SegmentId::default());
         }
@@ -119,6 +123,16 @@ impl Follower<'_> {
             Some(reached) => self.task.finish(writer, reached, Some(self.repository)).await,
             None => Ok(()),
         }
+    }
+
+    /// Finds the time of the records again after a restart, from the segment that the standby has reached.
+    async fn recall_records(&self, id: &SegmentId, time_ms: u64) -> Result<()> {
+        if let Some(segment) = intact(self.repository.existing_segment(id).await)? {
+            let last = self.repository.watermark_of(&segment).await?.unwrap_or(segment);
+            let times = (last.records_at(time_ms), idle_ms(&last));
+            self.task.update(|it| (it.records_ms, it.idle_ms) = times);
+        }
+        Ok(())
     }
 
     fn is_promotable(&self, reached: Applied) -> bool {
@@ -186,9 +200,7 @@ impl Follower<'_> {
             let time_ms =
                 complete_ms.min(self.promote_at_ms.unwrap_or(u64::MAX)).max(reached.time_ms);
             let (records_ms, _applying) = (last.records_at(time_ms), self.applying.lock().await);
-            let idle_ms = last
-                .extension
-                .map_or(0, |it| it.due_ms.saturating_sub(complete_ms + USUAL_PAUSE_MS));
+            let idle_ms = idle_ms(&last);
             let records_lag_ms =
                 last.extension.map_or(0, |it| complete_ms.saturating_sub(it.records_ms));
             self.store_markers(markers, end, reached.time_ms).await?;
@@ -392,4 +404,10 @@ impl Follower<'_> {
         };
         self.task.change(self.writer.id, Some(self.writer.id), updated).await
     }
+}
+
+/// Returns how long an idle primary stays silent on purpose after `last`.
+fn idle_ms(last: &Segment) -> u64 {
+    let usual_ms = last.header.complete_ms + USUAL_PAUSE_MS;
+    last.extension.map_or(0, |it| it.due_ms.saturating_sub(usual_ms))
 }
