@@ -115,6 +115,11 @@ impl Cache {
         origin: Origin,
     ) -> Result<(), DbaError> {
         if is_standby(kvs) {
+            // A client of a stopped primary expects its script to reach the successor.
+            let layout = kvs.node().and_then(|node| node.layout());
+            if matches!(origin, Origin::Load) && layout.is_some_and(|it| it.is_stopped_primary()) {
+                return Err(DbaError::Standby);
+            }
             self.0.write().insert(script, Instant::now());
             return Ok(());
         }

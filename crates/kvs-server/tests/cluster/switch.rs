@@ -78,7 +78,7 @@ fn a_switch_loses_no_write_and_can_be_cancelled_repeated_and_reversed() {
 
     // A switch that was interrupted after its first step is cancelled.
     east.client().retry::<u64>(cmd("RING.SWITCH").arg(id(&west)));
-    assert!(is_refusing(&east));
+    assert!(is_refusing(&east) && east.redis("SCRIPT LOAD return").contains("-READONLY"));
     for group in ["dump", "ring"] {
         assert_contains(&east.run(&[group, "status"]), &["for a switch to cluster", &id(&west)]);
     }
