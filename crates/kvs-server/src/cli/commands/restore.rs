@@ -150,17 +150,20 @@ async fn fetch(
     let fetched = location.fetch(&s3.options(), target.reserve_guard()).await;
     let fetched = fetched.map_err(|failure| match &failure {
         Failure::Usage(problem) => Failure::Usage(format!("{problem}{advice}")),
-        _ if may_be_prefix(location, &failure) => Failure::Refused(one_line(&failure) + advice),
+        Failure::Input { source, .. }
+            if source.kind() == ErrorKind::NotFound && may_be_prefix(location) =>
+        {
+            Failure::Refused(one_line(&failure) + advice)
+        }
         _ => failure,
     })?;
     let decrypted = fetched.decrypt(keys, target.reserve_guard()).await;
     decrypted.map_err(|failure| Failure::Refused(one_line(&failure) + ". Nothing was changed"))
 }
 
-/// Returns whether fetching `location` may have failed because it is an S3 prefix instead of an archive.
-pub(super) fn may_be_prefix(location: &Location, failure: &Failure) -> bool {
-    matches!(failure, Failure::Input { source, .. } if source.kind() == ErrorKind::NotFound)
-        && matches!(location, Location::S3 { key, .. } if !key.ends_with(".zip") && !key.ends_with(".zip.age"))
+/// Returns whether `location` may be an S3 prefix instead of an archive.
+pub(super) fn may_be_prefix(location: &Location) -> bool {
+    matches!(location, Location::S3 { key, .. } if !key.ends_with(".zip") && !key.ends_with(".zip.age"))
 }
 
 /// Runs `work`, which changes no data, until a signal arrives. The signal's default action would leave a fetched archive behind.

@@ -29,8 +29,12 @@ async fn verify(args: &VerifyArgs, out: &mut Output) -> Result {
     let now_ms = Env::system().clock.now_ms();
     let summary = read_archive(args, out.is_json()).await;
     #[cfg(feature = "server")]
-    if summary.as_ref().is_err_and(|it| super::restore::may_be_prefix(&args.location, it)) {
-        return super::point_in_time::verify::run(args, out).await;
+    // Some object stores show a prefix as an empty object.
+    if summary.is_err() && super::restore::may_be_prefix(&args.location) {
+        match super::point_in_time::verify::run(args, out).await {
+            Err(Failure::NotFound(_)) => {}
+            verified => return verified,
+        }
     }
     let summary = summary?;
     let problem = args.max_age.and_then(|max_age| too_old(summary.taken_ms, max_age, now_ms));
