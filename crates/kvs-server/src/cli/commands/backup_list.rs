@@ -41,14 +41,20 @@ pub(super) async fn run(args: ListBackupsArgs, out: &mut Output) -> Result {
     let archives = archives(&args.location, &files);
 
     #[cfg(feature = "server")]
-    super::point_in_time::spans::list(&args.location, &args.s3.options(), keys, out).await?;
+    let replaced =
+        super::point_in_time::spans::list(&args.location, &args.s3.options(), keys, out).await?;
+    #[cfg(not(feature = "server"))]
+    let replaced = Vec::<String>::new();
     if out.is_json() {
         archives.iter().try_for_each(|archive| out.json(archive))?;
     } else {
         print_table(&archives, out)?;
     }
     out.flush()?;
-    let clusters: BTreeSet<_> = archives.iter().filter_map(|it| it.cluster_id.as_ref()).collect();
+    let mut clusters: BTreeSet<_> =
+        archives.iter().filter_map(|it| it.cluster_id.as_ref()).collect();
+    // After a promotion, the new id is the right one.
+    clusters.retain(|id| !replaced.contains(id));
     if archives.is_empty() {
         message::note(
             &format!("there are no archives directly in {}", args.location),

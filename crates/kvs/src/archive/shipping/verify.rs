@@ -26,6 +26,8 @@ pub struct Report {
     pub forks: Vec<String>,
     /// The promotions, and the chains that were abandoned.
     pub notes: Vec<String>,
+    /// The short ids of the clusters that a standby has replaced.
+    pub replaced: Vec<String>,
     /// The number of usable bases.
     pub bases: u64,
     /// The number of usable segments.
@@ -261,6 +263,7 @@ impl Repository {
             report.notes.extend(
                 abandoned.map(|chain| format!("chain {chain} of cluster {id} was abandoned")),
             );
+            report.replaced.extend(cluster.succession.as_ref().map(|_| id.clone()));
             report.notes.extend(cluster.succession.iter().map(|it| {
                 format!(
                     "cluster {} has replaced cluster {id}, with its data as of {}",

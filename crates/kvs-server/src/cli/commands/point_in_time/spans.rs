@@ -11,13 +11,13 @@ use serde_json::json;
 
 use crate::cli::commands::restore::precise;
 
-/// The first part of `kvs dump list`. It comes before the archives, so that the last line stays the newest archive.
+/// The first part of `kvs dump list`. It comes before the archives, so that the last line stays the newest archive. Returns the ids of the clusters that have been replaced.
 pub(crate) async fn list(
     location: &Location,
     s3: &S3Options,
     keys: Option<&KeyFile>,
     out: &mut Output,
-) -> Result {
+) -> Result<Vec<String>> {
     let is_json = out.is_json();
     let repository = super::open(location, s3, keys, ReserveGuard::default())?;
     let spinner = progress::spinner(is_json, "listing");
@@ -44,7 +44,7 @@ pub(crate) async fn list(
     for note in report.notes.iter().cloned().chain(forks).chain(problem) {
         message::note(&note, is_json);
     }
-    Ok(())
+    Ok(report.replaced)
 }
 
 pub(super) fn print_table(spans: &[Span], out: &mut Output) -> Result {
