@@ -22,7 +22,7 @@ mod root {
         set_quorum, set_user(_, _, &[&str]), strange, time_ms, upgrade_ring, users, write_batch,
         write_batch_lasting,
     } }
-    methods! { Connection { backup_status, begin_switch, request_backup, resume_primary, ring_top } }
+    methods! { Connection { backup_status, begin_switch, finish_switch, request_backup, resume_primary, ring_top } }
     methods! { Link { answering_within, connection, move_on, new } }
     methods! { RemoteEntities { new } }
     methods! { RemoteRecords { new } }

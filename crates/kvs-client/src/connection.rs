@@ -321,6 +321,20 @@ impl Connection {
         self.query(cmd("RING.SWITCH").arg(standby), true).await
     }
 
+    /// Tells a stopped primary that the standby has been promoted, so that only a forced resume lets it accept writes again.
+    ///
+    /// ```no_run
+    /// # async fn example(server: kvs_client::Connection) -> Result<(), kvs_client::ClientError> {
+    /// server.finish_switch("1a2b3c4d5e6f").await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn finish_switch(&self, standby: &str) -> Result<()> {
+        self.query(cmd("RING.SWITCH").arg(standby).arg("PROMOTED"), true).await
+    }
+
     /// Makes a stopped primary accept writes again. Returns `false` if its writes weren't stopped.
     ///
     /// Once the standby's promotion is recorded, this needs `is_forced`, and both clusters then accept writes.

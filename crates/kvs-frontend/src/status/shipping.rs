@@ -53,7 +53,7 @@ pub struct WritesStopped {
     pub successor: String,
     /// When the writes were stopped.
     pub at_ms: u64,
-    /// Whether the backup says that the standby has been promoted. Until then, a planned switch is in progress.
+    /// Whether the standby is known to be promoted. Until then, a planned switch is in progress.
     pub is_promoted: bool,
     /// A time that includes all writes, once a planned switch has shipped them.
     #[serde(default, skip_serializing_if = "Option::is_none")]

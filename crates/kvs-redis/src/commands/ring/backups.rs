@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::propose_error;
 use crate::call::Call;
-use crate::commands::util::args::{args, args_and_options, number, text};
+use crate::commands::util::args::{args_and_options, number, text};
 use crate::wire::{CommandResult, ErrorReply, Request};
 
 /// The number of hex digits in the short form of a cluster's id.
@@ -56,12 +56,19 @@ pub(super) async fn promote(call: &mut Call, request: Request) -> CommandResult 
     Ok(())
 }
 
-/// `RING.SWITCH standby-id`. The writes may be stopped even after an error.
+/// `RING.SWITCH standby-id [PROMOTED]`. The writes may be stopped even after an error.
 pub(super) async fn switch(call: &mut Call, request: Request) -> CommandResult {
-    let [_, standby] = args(request, "ring.switch")?;
+    let ([_, standby], mut options) = args_and_options(request, "ring.switch")?;
+    let is_promoted = options.next_is("PROMOTED");
+    options.end()?;
     let standby = text(standby, "a cluster's id")?.replace('-', "");
     if standby.len() < SHORT_ID_DIGITS || !standby.bytes().all(|it| it.is_ascii_hexdigit()) {
         return Err(ErrorReply::new("ERR that is not a cluster's id; RING.STATUS shows it"));
+    }
+    if is_promoted {
+        shipper(call)?.note_promotion(&standby).await.map_err(shipping_error)?;
+        call.reply.simple("OK");
+        return Ok(());
     }
     let until_ms = shipper(call)?.stop_writes(&standby).await.map_err(shipping_error)?;
     call.reply.count(until_ms);

@@ -118,7 +118,7 @@ pub(super) async fn run(args: SwitchArgs, target: &Target, out: &mut Output) -> 
         ),
         (_, Fence::Taken) => fence_note(Fence::Taken).to_owned(),
         (_, Fence::Recorded) => "the old primary refuses writes; point the clients at the new one".to_owned(),
-        (_, Fence::Pending | Fence::Skipped) => "the old primary refuses writes; point the clients at the new one. The promotion is not recorded at the backup's location, so other standbys don't follow it, and `kvs dump resume` wouldn't refuse to create a second primary".to_owned(),
+        (_, Fence::Pending | Fence::Skipped) => "the old primary refuses writes; point the clients at the new one. The promotion is not recorded at the backup's location, so other standbys don't follow it".to_owned(),
     };
     note(&advice, is_json);
     if standby.backups.schedule.is_none() {
@@ -201,6 +201,16 @@ impl Switch {
             None => stop.and_then(|it| it.shipped_ms),
         };
         let promotion = self.promote().await?;
+        if (stop.is_some() || stopped_ms.is_some()) && promotion.cluster.as_ref() == Some(&old.id) {
+            // The primary also finds out from its backup, unless the standby can't write there.
+            let told = timeout(RECHECK_MAX, primary.server.finish_switch(&new.id)).await;
+            if !matches!(told, Ok(Ok(()))) && promotion.fence != Fence::Recorded {
+                note(
+                    "WARNING: the old primary doesn't know of the promotion, so `kvs dump resume` would create a second primary; run this command again",
+                    self.is_json,
+                );
+            }
+        }
         let reached_ms = promotion.time_ms.min(promotion.records_ms.unwrap_or(0));
         let time = precise(reached_ms);
         match stopped_ms {

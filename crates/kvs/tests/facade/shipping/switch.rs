@@ -45,6 +45,13 @@ async fn a_planned_switch_loses_no_write_and_the_successor_takes_over_the_backup
     assert!(refused.to_string().contains("may have been promoted"), "{refused}");
     old.storage.is_unreadable.store(false, SeqCst);
     let promotion = promote(&standby, false).await;
+    assert!(old.shipper.note_promotion(&id(&nodes[1])).await.is_err());
+    old.shipper.note_promotion(&id(&nodes[0])).await.unwrap();
+    assert!(
+        old.shipper
+            .write_stop()
+            .is_some_and(|it| it.is_promoted && it.shipped_ms == Some(until_ms))
+    );
     assert!(promotion.time_ms >= until_ms && promotion.fence == Fence::Recorded);
     assert_eq!(coins(&nodes[0], "orders").await, acknowledged.0);
     assert!(nodes[0].get::<i64>("last order").await.unwrap() >= Some(acknowledged.1));

@@ -15,7 +15,7 @@ pub struct WriteStop {
     pub successor: String,
     /// When the writes were stopped.
     pub at_ms: u64,
-    /// Whether the backup says that the standby has been promoted. Until then, a planned switch is in progress.
+    /// Whether the standby is known to be promoted. Until then, a planned switch is in progress.
     pub is_promoted: bool,
     /// A time that includes all writes, once a planned switch has shipped them.
     pub shipped_ms: Option<u64>,

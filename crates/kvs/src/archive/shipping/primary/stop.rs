@@ -156,6 +156,18 @@ impl Shipper {
         Ok(until_ms)
     }
 
+    /// Completes a switch: `successor` has been promoted. The backup doesn't say so if the standby has read-only credentials.
+    #[boxed]
+    pub async fn note_promotion(&self, successor: &str) -> Result<()> {
+        let (_, layout) = self.task.ring()?;
+        let stop = Primary::of(layout.shipping())?.write_stop;
+        let stop = stop.filter(|it| it.successor == short_id(successor)).ok_or_else(|| {
+            refused("the writes are not stopped for that cluster; nothing was changed")
+        })?;
+        let stop = WriteStop { is_promoted: true, ..stop };
+        self.change(&layout, |primary| primary.write_stop = Some(stop)).await
+    }
+
     /// Makes a stopped primary accept writes again. That needs `is_forced` if its successor has been promoted, or if the storage
     /// can't tell. Returns `false` if the writes weren't stopped.
     #[boxed]
