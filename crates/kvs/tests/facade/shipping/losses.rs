@@ -1,7 +1,5 @@
 //! Objects that are lost or damaged, and those that are never stored.
 
-use futures_util::TryStreamExt;
-
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -69,17 +67,17 @@ async fn an_idle_ring_stores_no_segments_and_its_times_can_be_restored() {
     primary.add_base("base").await;
     let nodes = [start_node(&primary.dir().join("standby")).await];
     let (standby, _tasks) = primary.standby(&nodes).await;
-    // A bucket's first owner appends an entry, so all buckets get theirs now.
-    primary.kvs.names("").try_collect::<Vec<_>>().await.unwrap();
     primary.ship_coins(1).await;
-    let quiet_ms = Some(primary.kvs.now_ms() + 1_000);
-    until("the ring is idle", async || primary.status().until_ms > quiet_ms).await;
-    let (segments, idle_ms) = (primary.storage.names(".segment"), primary.kvs.now_ms() + 1_000);
-    until("the standby passes the idle time", async || {
-        standby.status().unwrap().time_ms > Some(idle_ms)
+    let mut idle_ms = 0;
+    // A bucket's first owner appends an entry, which may need another segment.
+    until("the standby passes a time without a segment", async || {
+        let segments = primary.storage.names(".segment");
+        idle_ms = primary.kvs.now_ms() + 1_000;
+        until("the standby passes it", async || standby.status().unwrap().time_ms > Some(idle_ms))
+            .await;
+        primary.storage.names(".segment") == segments
     })
     .await;
-    assert_eq!(primary.storage.names(".segment"), segments);
     let (copy, replayed) =
         primary.replay(&Selector::default(), Until::Time(idle_ms)).await.unwrap();
     assert_eq!(
