@@ -299,7 +299,7 @@ impl Switch {
             )
         } else if let Some(records) = old_records(status.records_ms, status.time_ms) {
             format!(
-                "the standby's {records}; run `kvs dump now` on the primary, and wait until the standby has that base"
+                "the standby's {records}; just after an upgrade, wait a little. If that lasts, run `kvs dump now` on the primary"
             )
         } else {
             return None;

@@ -232,7 +232,10 @@ async fn records_are_shipped_once_the_level_is_raised() {
     kvs.put("deleted", &1_u8).await.unwrap();
     primary.add_base("level 4").await;
     let (standby, _tasks) = primary.standby(&nodes).await;
+    let hasty_nodes = [start_node(&dir.path().join("hasty")).await];
+    let (hasty, _more) = primary.standby(&hasty_nodes).await;
     primary.caught_up(&standby).await;
+    primary.caught_up(&hasty).await;
     kvs.delete("deleted").await.unwrap();
     kvs.put("before", &2_u8).await.unwrap();
     assert!(
@@ -254,9 +257,10 @@ async fn records_are_shipped_once_the_level_is_raised() {
     kvs.put_for("expiring", &5_u8, Duration::from_secs(3_600)).await.unwrap();
     primary.caught_up(&standby).await;
     primary.shipper.publish_base(saved, "level 5").await.unwrap();
+    promote(&hasty, true).await;
     let now_ms = Some(kvs.now_ms());
     until("the records are current", async || standby.status().unwrap().records_ms > now_ms).await;
-    for copy in [&nodes[0], &primary.replayed(Until::Latest).await] {
+    for copy in [&nodes[0], &hasty_nodes[0], &primary.replayed(Until::Latest).await] {
         for (key, value) in
             [("deleted", None), ("before", Some(2)), ("changed", Some(4)), ("expiring", Some(5))]
         {

@@ -92,10 +92,11 @@ impl Follower<'_> {
         let (reached, writer) = (self.writer.checkpoint().await?, self.writer.id);
         let is_loading = reached.load != self.writer.load || reached.segment == 0;
         // A forced promotion must not need the storage.
-        if !is_loading && self.promote_at_ms != Some(0) && self.task.status().records_ms.is_none() {
+        let is_forced = self.promote_at_ms == Some(0);
+        if !is_loading && !is_forced && self.task.status().records_ms.is_none() {
             self.recall_records(&base.after.at(reached.segment), reached.time_ms).await?;
         }
-        if self.is_promotable(reached) {
+        if self.is_promotable(reached) && is_forced {
             return self.task.finish(writer, reached, Some(self.repository)).await;
         }
         let me = Some(self.task.ring()?.0.id());
@@ -119,10 +120,15 @@ impl Follower<'_> {
             other = self.watch_history(base) => return self.start_from(other, None).await,
             reached = apply => reached?,
         };
-        match reached {
-            Some(reached) => self.task.finish(writer, reached, Some(self.repository)).await,
-            None => Ok(()),
+        let Some(reached) = reached else { return Ok(()) };
+        // Just after the primary's upgrade, the records of its first base with shipped records may not be loaded yet.
+        if !is_forced
+            && let Some(id) = self.newer_base(&base.after, reached.time_ms).await?
+            && intact(self.repository.base(&id).await)?.is_some_and(|it| it.extension.is_some())
+        {
+            intact(self.update_records(&id).await)?;
         }
+        self.task.finish(writer, reached, Some(self.repository)).await
     }
 
     /// Finds the time of the records again after a restart, from the segment that the standby has reached.
@@ -364,15 +370,8 @@ impl Follower<'_> {
     async fn follow_records(&self, chain: &SegmentId) {
         while !self.task.source().is_ok_and(|(_, source)| source.has_record_log) {
             sleep(LISTING_INTERVAL).await;
-            let (Ok(mut bases), Ok((_, source))) =
-                (self.repository.bases(Some(&chain.cluster)).await, self.task.source())
-            else {
-                continue;
-            };
-            bases.retain(|it| {
-                it.after.is_in_chain_of(chain) && Some(it.time_ms) <= self.task.status().time_ms
-            });
-            if let Some(id) = bases.pop().filter(|it| source.records_ms < Some(it.time_ms))
+            let time_ms = self.task.status().time_ms.unwrap_or(0);
+            if let Ok(Some(id)) = self.newer_base(chain, time_ms).await
                 && let Err(error) = self.update_records(&id).await
             {
                 tracing::warn!(%error, "cannot update the records of the standby; retrying later");
@@ -380,6 +379,18 @@ impl Follower<'_> {
             }
         }
         std::future::pending().await
+    }
+
+    /// Returns the newest base up to `time_ms`, if the standby needs its records.
+    async fn newer_base(&self, chain: &SegmentId, time_ms: u64) -> Result<Option<BaseId>> {
+        let (_, source) = self.task.source()?;
+        if source.has_record_log {
+            return Ok(None);
+        }
+        let bases = self.repository.bases(Some(&chain.cluster)).await?;
+        let newest =
+            bases.into_iter().rfind(|it| it.after.is_in_chain_of(chain) && it.time_ms <= time_ms);
+        Ok(newest.filter(|it| source.records_ms < Some(it.time_ms)))
     }
 
     async fn update_records(&self, id: &BaseId) -> Result<()> {
