@@ -224,7 +224,7 @@ impl Switch {
                 precise(ms)
             ))),
             None if stop.is_some() => Err(incomplete(format!(
-                "{new} accepts writes, but may lack those after {time}: it was promoted before {old} had confirmed that all were shipped. The old primary refuses writes now, and `kvs dump replay` recovers them from its backup"
+                "{new} accepts writes, but may lack some: it was promoted with the data as of {time}, before {old} had confirmed that all were shipped. The old primary refuses writes now, and `kvs dump replay` recovers them from its backup"
             ))),
             None => Err(Failure::Refused(format!(
                 "{new} was promoted without a switch, and lacks the writes of {old} after {time}. Both clusters may be accepting writes; see `kvs dump status`. To switch, start the standby again with empty data directories. {UNCHANGED}"
