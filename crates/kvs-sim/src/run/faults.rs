@@ -10,6 +10,7 @@ use kvs_core::engine::ExpiryHorizon;
 
 use super::Driver;
 use crate::admin_requests::Order;
+use crate::clock::SKEW_MAX_MS;
 use crate::disk::{DiskFault, Room};
 use crate::net::address_of;
 use crate::rules::Rule;
@@ -73,11 +74,15 @@ impl Driver<'_> {
                 Duration::from_millis(ms),
             ),
             Fault::Noise(percent) => world.noise.set(percent),
-            Fault::Clock(node, ahead_ms) => self.on(node, |it| it.clock.set_offset(ahead_ms)),
+            Fault::Clock(node, ahead_ms) => {
+                self.on(node, |it| it.clock.set_offset(ahead_ms));
+                // A single clock counts only while it agrees with the others.
+                world.shipping.journal.note_set_back(SKEW_MAX_MS);
+            }
             Fault::Sleep(ms) => world.machines.iter().for_each(|it| it.clock.sleep(ms)),
             Fault::SetBack(ms) => {
                 world.machines.iter().for_each(|it| it.clock.set_back(ms));
-                world.shipping.journal.note_set_back();
+                world.shipping.journal.note_set_back(u64::MAX);
             }
             Fault::Compact(node) => self.on(node, |it| {
                 let own_clock = || ExpiryHorizon::new(Arc::new(it.clock.clone()));

@@ -133,16 +133,19 @@ impl Journal {
         self.clocks.lock().values().all(|clock| clock.is_confirmed())
     }
 
-    /// Adjusts the start of the pending writes after all system clocks were set back. The clock of a node that doesn't know the
-    /// ring's time yet goes back with them, so its earlier reading is no lower bound.
-    pub(crate) fn note_set_back(&self) {
+    /// Adjusts the start of the pending writes by up to `max_ms`, after system clocks were set back. The clock of a node that
+    /// doesn't know the ring's time yet goes back with them, so its earlier reading is no lower bound.
+    pub(crate) fn note_set_back(&self, max_ms: u64) {
         let clocks = self.clocks.lock().clone();
         let unconfirmed = clocks.values().filter(|clock| !clock.is_confirmed());
-        let Some(slowest_ms) = unconfirmed.map(|clock| clock.now_ms()).min() else { return };
+        let readings = Vec::from_iter(unconfirmed.map(|clock| clock.now_ms()));
         let mut writes = self.writes.lock();
         let pending = writes.values_mut().filter(|it| it.acknowledged_ms.is_none());
         for write in pending.filter(|it| !it.is_confirmed) {
-            write.begun_ms = write.begun_ms.map(|ms| ms.min(slowest_ms));
+            write.begun_ms = write.begun_ms.map(|begun_ms| {
+                let near = readings.iter().filter(|ms| begun_ms.saturating_sub(**ms) <= max_ms);
+                near.copied().fold(begun_ms, u64::min)
+            });
         }
     }
 
