@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use kvs::archive::shipping::{LocalFile, Storage};
+use kvs::archive::shipping::{LocalFile, Storage, is_segment};
 use parking_lot::Mutex;
 use tempfile::NamedTempFile;
 use tokio::sync::watch;
@@ -75,7 +75,7 @@ impl Storage for Objects {
             return Ok(false);
         }
         objects.insert(split(name), bytes);
-        if name.ends_with(".segment") {
+        if is_segment(name) {
             self.segments.send_replace(());
         }
         Ok(true)

@@ -6,16 +6,13 @@
 use std::io::{self, ErrorKind};
 
 use async_trait::async_trait;
-use kvs::archive::shipping::{LocalFile, Storage};
+use kvs::archive::shipping::{LocalFile, Storage, cluster_beginning_chain, is_segment};
 use kvs::env::blocking;
 
 use super::Condition;
 use super::staging::Staging;
 use crate::location::encryption::{self, KeyFile};
-use crate::location::name::ENCRYPTED_SUFFIX;
-
-const SEGMENT_SUFFIX: &str = ".segment";
-const FIRST_SEGMENT_SUFFIX: &str = "-000000000001.segment";
+use crate::location::name::BackupName;
 
 pub(super) struct Encrypted {
     pub(super) inner: Box<dyn Storage>,
@@ -28,12 +25,13 @@ impl Encrypted {
     /// Fails if `name` begins a chain in plaintext, although its cluster has an encrypted archive here. For a later segment, the
     /// shipper has had to read the one before it.
     async fn check_missing_key(&self, name: &str) -> io::Result<()> {
-        if self.keys.is_some() || !name.ends_with(FIRST_SEGMENT_SUFFIX) {
+        let Some(cluster) = cluster_beginning_chain(name).filter(|_| self.keys.is_none()) else {
             return Ok(());
-        }
-        let cluster = format!("-{}-", name.rsplit('/').nth(1).unwrap_or_default());
-        let files = self.inner.list("", "").await?;
-        match files.iter().find(|it| it.contains(&cluster) && it.ends_with(ENCRYPTED_SUFFIX)) {
+        };
+        let is_encrypted_backup = |file: &&String| {
+            BackupName::parse(file).is_some_and(|it| it.is_encrypted && it.cluster_id == cluster)
+        };
+        match self.inner.list("", "").await?.iter().find(is_encrypted_backup) {
             Some(archive) => Err(explain_missing_key(io::Error::new(
                 ErrorKind::PermissionDenied,
                 format!("this node has no --backup-key-file, but {archive} is encrypted"),
@@ -44,7 +42,7 @@ impl Encrypted {
 
     /// Returns the bytes to store for an object.
     async fn seal(&self, name: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
-        let Some(keys) = self.keys.clone().filter(|_| name.ends_with(SEGMENT_SUFFIX)) else {
+        let Some(keys) = self.keys.clone().filter(|_| is_segment(name)) else {
             return Ok(bytes);
         };
         if !(self.may_encrypt)() {
@@ -162,8 +160,9 @@ mod tests {
     async fn a_node_without_the_key_begins_no_chain_beside_an_encrypted_archive() {
         let dir = tempfile::tempdir().unwrap();
         let plain = storage(dir.path(), None, true);
-        plain.create("kvs-ab-20260530T190000Z.zip.age", Vec::new()).await.unwrap();
-        let refused = plain.create("log/ab/000001-000000000001.segment", Vec::new()).await;
+        plain.create("kvs-1a2b3c4d5e6f-20260530T190000Z.zip.age", Vec::new()).await.unwrap();
+        let refused =
+            plain.create("log/1a2b3c4d5e6f/000001-000000000001.segment", Vec::new()).await;
         assert_eq!(refused.unwrap_err().kind(), ErrorKind::PermissionDenied);
         assert!(plain.create("log/cd/000001-000000000001.segment", Vec::new()).await.unwrap());
     }

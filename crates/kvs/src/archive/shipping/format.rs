@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 const MAGIC: &[u8] = b"kvslog";
 /// The number of hex digits of a cluster's id, as in the names of scheduled backups.
 const ID_DIGITS: usize = 12;
+const SEGMENT_SUFFIX: &str = ".segment";
 
 /// A segment is closed once its entries have this size.
 pub(super) const SEGMENT_BYTES: usize = 4 << 20;
@@ -36,6 +37,18 @@ pub(super) type Checksum = [u8; blake3::OUT_LEN];
 /// Returns the short form of a cluster's id.
 pub(super) fn short_id(id: &str) -> String {
     id.to_ascii_lowercase().chars().filter(|c| *c != '-').take(ID_DIGITS).collect()
+}
+
+/// Returns whether the object `name` is a segment. The other objects in `log` hold no user data.
+pub fn is_segment(name: &str) -> bool {
+    name.ends_with(SEGMENT_SUFFIX)
+}
+
+/// Returns the short id of the cluster that begins a chain with the object `name`, if that is the first segment of one.
+pub fn cluster_beginning_chain(name: &str) -> Option<String> {
+    let (cluster, file) = name.strip_prefix("log/")?.split_once('/')?;
+    let id = SegmentId { cluster: cluster.to_owned(), ..SegmentId::default() }.sibling(file)?;
+    (id.number == 1).then_some(id.cluster)
 }
 
 /// The name of a segment.
@@ -75,7 +88,7 @@ impl SegmentId {
     }
 
     pub(super) fn file(&self) -> String {
-        format!("{:06}-{:012}.segment", self.chain, self.number)
+        format!("{:06}-{:012}{SEGMENT_SUFFIX}", self.chain, self.number)
     }
 
     pub(super) fn name(&self) -> String {
@@ -94,7 +107,7 @@ impl SegmentId {
 
     /// Parses the name of a file in the same directory.
     pub(super) fn sibling(&self, file: &str) -> Option<Self> {
-        let (chain, number) = file.strip_suffix(".segment")?.split_once('-')?;
+        let (chain, number) = file.strip_suffix(SEGMENT_SUFFIX)?.split_once('-')?;
         let id = Self { chain: chain.parse().ok()?, ..self.at(number.parse().ok()?) };
         (id.file() == file).then_some(id)
     }
