@@ -1,5 +1,7 @@
 //! Moving the writes between a primary and its standby: a planned switch, a rehearsal, and an unplanned promotion.
 
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Output;
 use std::thread::{self, JoinHandle};
@@ -34,8 +36,32 @@ fn start_successor(primary: &Node, location: &Path) -> Node {
 
 /// Runs `kvs dump switch`, however slow the machine is.
 fn switch(from: &Node, to: &Node) -> Output {
-    let to = to.addresses().resp.to_string();
-    from.output(&["dump", "switch", "--json", "--max-lag=1h", "--to", &to])
+    switch_to(from, to.addresses().resp)
+}
+
+fn switch_to(from: &Node, to: SocketAddr) -> Output {
+    from.output(&["dump", "switch", "--json", "--max-lag=1h", "--to", &to.to_string()])
+}
+
+/// Forwards one connection to `standby`. Before the promotion, it resumes the writes of `primary`.
+fn resume_before_promotion(primary: SocketAddr, standby: SocketAddr) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    thread::spawn(move || {
+        let (mut client, _) = listener.accept().unwrap();
+        let mut server = TcpStream::connect(standby).unwrap();
+        let (mut from, mut to) = (server.try_clone().unwrap(), client.try_clone().unwrap());
+        thread::spawn(move || io::copy(&mut from, &mut to));
+        let (mut primary, mut request) = (connect(primary, 0).ok(), [0; 1_024]);
+        while let Ok(length @ 1..) = client.read(&mut request) {
+            let is_promotion = String::from_utf8_lossy(&request[..length]).contains("RING.PROMOTE");
+            if let Some(mut primary) = primary.take_if(|_| is_promotion) {
+                cmd("RING.RESUME").exec(&mut primary).unwrap();
+            }
+            server.write_all(&request[..length]).unwrap();
+        }
+    });
+    address
 }
 
 #[track_caller]
@@ -105,6 +131,15 @@ fn a_switch_loses_no_write_and_can_be_cancelled_repeated_and_reversed() {
     assert_eq!(json(switch(&west, &east))["is_confirmed"], true);
     assert_eq!(counts(&east), [switched[0], 0]);
     assert!(is_refusing(&west) && !is_refusing(&east));
+}
+
+#[test]
+fn a_switch_fails_if_the_writes_are_resumed_during_the_promotion() {
+    let backups = TempDir::new().unwrap();
+    let east = Node::started(&shipping_to(backups.path()));
+    let west = start_successor(&east, backups.path());
+    let relay = resume_before_promotion(east.addresses().resp, west.addresses().resp);
+    assert_fails(&switch_to(&east, relay), "were resumed");
 }
 
 #[test]

@@ -62,10 +62,13 @@ impl Cluster {
         self.backups.writes_stopped.as_ref().filter(|it| it.successor == successor.name.id)
     }
 
-    /// Asks again whether the writes are stopped. Returns `None` without an answer.
+    /// Reads the status of backups again. Returns `None` without an answer.
+    async fn recheck(&self) -> Option<BackupStatus> {
+        timeout(RECHECK_MAX, backup_status::read(&self.server)).await.ok()?.ok()
+    }
+
     async fn is_stopped(&self) -> Option<bool> {
-        let status = timeout(RECHECK_MAX, backup_status::read(&self.server)).await.ok()?.ok()?;
-        Some(status.writes_stopped.is_some())
+        Some(self.recheck().await?.writes_stopped.is_some())
     }
 }
 
@@ -185,7 +188,7 @@ impl Switch {
                 "--connect and --to are both {old}. {UNCHANGED}"
             )));
         }
-        let stopped_ms = match self.following() {
+        let mut stopped_ms = match self.following() {
             Some(status) => {
                 if let Some(problem) = self.problem(primary, status) {
                     let state = match stop {
@@ -210,6 +213,17 @@ impl Switch {
                     self.is_json,
                 );
             }
+        }
+        // Until the primary knows of the promotion, `kvs dump resume` needs no --force.
+        if stopped_ms.is_some()
+            && let Some(status) = primary.recheck().await
+        {
+            let shipped_ms = status.writes_stopped.and_then(|it| it.shipped_ms).ok_or_else(|| {
+                incomplete(format!(
+                    "{new} accepts writes, but may lack some: the writes of {old} were resumed during the promotion. Both clusters may be accepting writes; see `kvs dump status`. `kvs dump replay` recovers the old primary's writes from its backup"
+                ))
+            })?;
+            stopped_ms = stopped_ms.max(Some(shipped_ms));
         }
         let reached_ms = promotion.time_ms.min(promotion.records_ms.unwrap_or(0));
         let time = precise(reached_ms);
