@@ -55,6 +55,8 @@ pub(super) struct Succession {
     /// The last segment of the primary that it has applied, and the time that it has reached.
     pub(super) last: SegmentId,
     pub(super) time_ms: u64,
+    /// When the standby recorded its promotion.
+    pub(super) recorded_ms: u64,
 }
 
 impl Succession {
@@ -289,9 +291,9 @@ mod tests {
             r#"{"chain":7,"parent":6,"began_ms":5,"writer":4,"is_fork":true,"is_contested":false}"#;
         assert_eq!(json(&origin).unwrap(), expected.as_bytes());
         let last = SegmentId { cluster: "ab".to_owned(), chain: 2, number: 3 };
-        let succession = Succession { successor: "cd".to_owned(), last, time_ms: 9 };
-        let expected =
-            r#"{"successor":"cd","last":{"cluster":"ab","chain":2,"number":3},"time_ms":9}"#;
+        let succession =
+            Succession { successor: "cd".to_owned(), last, time_ms: 9, recorded_ms: 10 };
+        let expected = r#"{"successor":"cd","last":{"cluster":"ab","chain":2,"number":3},"time_ms":9,"recorded_ms":10}"#;
         assert_eq!(json(&succession).unwrap(), expected.as_bytes());
         assert_eq!(json(&Choice { chain: 2, highest: 3 }).unwrap(), br#"{"chain":2,"highest":3}"#);
     }

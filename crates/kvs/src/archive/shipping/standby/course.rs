@@ -135,7 +135,8 @@ impl Follower<'_> {
                 let successor = self.repository.history_of(&succession.successor).await?;
                 let bases = only_line(&successor);
                 // A successor that ships here has a chain within seconds, but its first base may take long.
-                let is_awaited = self.task.kvs.now_ms() < succession.time_ms + SUCCESSOR_WAIT_MS
+                let is_awaited = self.task.kvs.now_ms()
+                    < succession.recorded_ms.saturating_add(SUCCESSOR_WAIT_MS)
                     || successor.bases.is_empty() && successor.lineage.chains().next().is_some();
                 if bases.is_empty() && !is_awaited {
                     fork = Some(format!(
