@@ -113,3 +113,23 @@ async fn a_promotion_stops_the_old_primary_unless_it_is_a_rehearsal() {
     assert!(primary.storage.names(".promotion").is_empty());
     assert_eq!(coins(&primary.replayed(Until::Latest).await, "bank").await, 2);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_that_restarts_without_the_backup_reports_the_time_of_its_data() {
+    let primary = Primary::start().await;
+    primary.add_base("base").await;
+    let nodes = [start_node(&primary.dir().join("standby")).await];
+    let (standby, tasks) = primary.standby(&nodes).await;
+    primary.caught_up(&standby).await;
+    let reached_ms = standby.status().unwrap().time_ms;
+    // The standby must be between two rounds.
+    primary.allow(0).await;
+    let shipped_ms = primary.status().until_ms;
+    until("all is applied", async || standby.status().unwrap().time_ms >= shipped_ms).await;
+    drop(tasks);
+
+    primary.storage.is_unreadable.store(true, SeqCst);
+    let (standby, _tasks) = primary.standby(&nodes).await;
+    until("the error", async || standby.status().unwrap().error.is_some()).await;
+    assert!(standby.status().unwrap().time_ms >= reached_ms);
+}

@@ -94,6 +94,8 @@ impl Follower<'_> {
         // A forced promotion must not need the storage.
         let is_forced = self.promote_at_ms == Some(0);
         if !is_loading && !is_forced && self.task.status().records_ms.is_none() {
+            // An operator needs this time most when the storage is unreachable.
+            self.show_position(base, reached);
             self.recall_records(&base.after.at(reached.segment), reached.time_ms).await?;
         }
         if self.is_promotable(reached) && is_forced {
@@ -129,6 +131,13 @@ impl Follower<'_> {
             intact(self.update_records(&id).await)?;
         }
         self.task.finish(writer, reached, Some(self.repository)).await
+    }
+
+    fn show_position(&self, base: &BaseId, reached: Applied) {
+        self.task.update(|status| {
+            status.time_ms = (reached.index == DONE).then_some(reached.time_ms).or(status.time_ms);
+            (status.phase, status.last) = (StandbyPhase::Following, base.after.at(reached.segment));
+        });
     }
 
     /// Finds the time of the records again after a restart, from the segment that the standby has reached.
@@ -181,11 +190,7 @@ impl Follower<'_> {
             if reached.index == DONE {
                 self.hide_restored_keys(reached.time_ms, reached.time_ms).await?;
             }
-            self.task.update(|status| {
-                status.time_ms =
-                    (reached.index == DONE).then_some(reached.time_ms).or(status.time_ms);
-                (status.phase, status.last) = (StandbyPhase::Following, next.at(reached.segment));
-            });
+            self.show_position(base, reached);
             // Only the rounds up to the base's time overlap with it, and retention may delete it later.
             let included = match reached.time_ms <= base.time_ms || reached.index != DONE {
                 true => self.offsets_of(base).await?,
