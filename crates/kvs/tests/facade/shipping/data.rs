@@ -231,11 +231,15 @@ async fn records_are_shipped_once_the_level_is_raised() {
     let (kvs, nodes) = (&primary.kvs, [start_node(&dir.path().join("standby")).await]);
     kvs.put("deleted", &1_u8).await.unwrap();
     primary.add_base("level 4").await;
-    let (standby, _tasks) = primary.standby(&nodes).await;
+    let (standby, tasks) = primary.standby(&nodes).await;
     let hasty_nodes = [start_node(&dir.path().join("hasty")).await];
     let (hasty, _more) = primary.standby(&hasty_nodes).await;
+    let delayed_nodes = [start_node(&dir.path().join("delayed")).await];
+    let (delayed, _delayed_tasks) =
+        follow(primary.storage.clone(), &delayed_nodes, Duration::from_secs(3_600)).await;
     primary.caught_up(&standby).await;
     primary.caught_up(&hasty).await;
+    until("the base is loaded", async || delayed.status().unwrap().time_ms.is_some()).await;
     kvs.delete("deleted").await.unwrap();
     kvs.put("before", &2_u8).await.unwrap();
     assert!(
@@ -260,7 +264,17 @@ async fn records_are_shipped_once_the_level_is_raised() {
     promote(&hasty, true).await;
     let now_ms = Some(kvs.now_ms());
     until("the records are current", async || standby.status().unwrap().records_ms > now_ms).await;
-    for copy in [&nodes[0], &hasty_nodes[0], &primary.replayed(Until::Latest).await] {
+    let (replayed, good_ms) = (primary.replayed(Until::Latest).await, kvs.now_ms());
+    drop(tasks);
+
+    // A mistake follows in the round that the promotion ends in.
+    until("the time has passed", async || kvs.now_ms() > good_ms).await;
+    kvs.delete("before").await.unwrap();
+    primary.shipper.flush().await;
+    let until_good = Some(Until::Time(good_ms));
+    let options = PromoteOptions { until: until_good, is_rehearsal: true, is_forced: false };
+    until("the promotion", async || delayed.promote(options).await.unwrap().is_some()).await;
+    for copy in [&nodes[0], &hasty_nodes[0], &delayed_nodes[0], &replayed] {
         for (key, value) in
             [("deleted", None), ("before", Some(2)), ("changed", Some(4)), ("expiring", Some(5))]
         {

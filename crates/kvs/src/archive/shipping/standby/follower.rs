@@ -220,8 +220,7 @@ impl Follower<'_> {
             if reached.index == DONE {
                 self.hide_restored_keys(reached.time_ms, time_ms).await?;
             }
-            let mut cut =
-                Cut::new(included, if time_ms < complete_ms { time_ms } else { u64::MAX });
+            let mut cut = cut_at(time_ms, &last, included);
             for number in first..end {
                 self.apply(
                     self.repository.existing_segment(&next.at(number)).await?,
@@ -405,14 +404,13 @@ impl Follower<'_> {
         // The base overwrites the copies of records that have followed it, so those are applied again before the next round.
         let _applying = if has_record_log { Some(self.applying.lock().await) } else { None };
         self.writer.load_records(archive).await?;
-        if has_record_log {
-            let mut segments = self.repository.segments(
-                id.after.clone(),
-                self.writer.checkpoint().await?.segment,
-                None,
-            );
+        let reached = self.writer.checkpoint().await?;
+        if has_record_log && reached.segment > id.after.number {
+            let last = self.repository.existing_segment(&id.after.at(reached.segment)).await?;
+            let mut cut = cut_at(reached.time_ms, &last, Offsets::default());
+            let mut segments = self.repository.segments(id.after.clone(), reached.segment, None);
             while let Some((_, runs)) = segments.try_next().await? {
-                self.writer.apply_records(&runs).await?;
+                self.writer.apply_records(runs, &mut cut).await?;
             }
         }
         let updated = |source: &mut Source| {
@@ -420,6 +418,11 @@ impl Follower<'_> {
         };
         self.task.change(self.writer.id, Some(self.writer.id), updated).await
     }
+}
+
+/// Selects the entries up to `time_ms` if that is inside the round that ends with `last`, and otherwise all.
+fn cut_at(time_ms: u64, last: &Segment, included: Offsets) -> Cut {
+    Cut::new(included, if time_ms < last.header.complete_ms { time_ms } else { u64::MAX })
 }
 
 /// Returns how long an idle primary stays silent on purpose after `last`.

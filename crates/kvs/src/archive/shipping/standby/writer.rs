@@ -164,12 +164,12 @@ impl<'a> Writer<'a> {
         write_records(self.kvs, self.id, deleted).await
     }
 
-    /// Writes the records among some entries again, except for the chunks of files.
+    /// Writes the records among the entries that `cut` selects again, except for the chunks of files.
     #[boxed]
-    pub(super) async fn apply_records(&self, runs: &[Run]) -> Result<()> {
+    pub(super) async fn apply_records(&self, runs: Vec<Run>, cut: &mut Cut) -> Result<()> {
         let mut records = BTreeMap::new();
-        for writes in runs.iter().flat_map(|run| &run.entries).flat_map(|entry| &entry.writes) {
-            for_each_record(writes, |key, it| _ = records.insert(key, it.map(|it| it.encode())))?;
+        for (_, writes) in runs.into_iter().flat_map(|run| cut.select(run)) {
+            for_each_record(&writes, |key, it| _ = records.insert(key, it.map(|it| it.encode())))?;
         }
         records.retain(|key, _| chunks::name(key).is_none());
         write_records(self.kvs, self.id, records.into_iter().collect()).await
