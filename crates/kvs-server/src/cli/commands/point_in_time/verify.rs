@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use super::spans;
 use crate::cli::args::VerifyArgs;
+use crate::cli::commands::backup_status::old_records;
 use crate::cli::commands::verify::{conclude, too_old};
 
 /// The JSON output.
@@ -43,8 +44,12 @@ pub(crate) async fn run(args: &VerifyArgs, out: &mut Output) -> Result {
     let limits = head.iter().flat_map(|it| [it.replaced_ms, it.records_ms]).flatten();
     let current_ms = latest_ms.map(|ms| limits.fold(ms, u64::min));
     let mut problem = problem(args, &report, current_ms, now_ms);
-    if let Some(warning) = head.and_then(|it| it.warning.filter(|_| it.replaced_ms.is_some())) {
-        problem = problem.map(|problem| format!("{problem}. Note that {warning}"));
+    let reason = head.and_then(|head| match head.replaced_ms {
+        Some(_) => head.warning,
+        None => old_records(head.records_ms, latest_ms).map(|records| format!("its {records}")),
+    });
+    if let Some(reason) = reason {
+        problem = problem.map(|problem| format!("{problem}. Note that {reason}"));
     }
     let printed = match out.is_json() {
         true => out.json(&Verified { ok: problem.is_none(), latest_ms, report: &report }),
@@ -101,8 +106,9 @@ fn problem(
 
 fn print(args: &VerifyArgs, report: &Report, out: &mut Output) -> Result {
     let state = if report.problems.is_empty() { "is intact" } else { "is damaged; still usable" };
-    let (bases, segments) = (HumanCount(report.bases), HumanCount(report.segments));
-    out.plain(format_args!("{} {state}: {bases} bases, {segments} segments", args.location))?;
+    let [bases, segments] = [(report.bases, "base"), (report.segments, "segment")]
+        .map(|(n, noun)| format!("{} {noun}{}", HumanCount(n), if n == 1 { "" } else { "s" }));
+    out.plain(format_args!("{} {state}: {bases}, {segments}", args.location))?;
     spans::print_table(&report.spans, out)?;
     let findings =
         [("problem", &report.problems), ("fork", &report.forks), ("note", &report.notes)];
