@@ -11,7 +11,8 @@ use serde_json::json;
 
 use crate::cli::commands::restore::precise;
 
-/// The first part of `kvs dump list`. It comes before the archives, so that the last line stays the newest archive. Returns the ids of the clusters that have been replaced.
+/// The first part of `kvs dump list`. It comes before the archives, so that the last line stays the newest archive.
+/// Returns the ids of the clusters that have been replaced.
 pub(crate) async fn list(
     location: &Location,
     s3: &S3Options,

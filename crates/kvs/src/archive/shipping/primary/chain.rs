@@ -44,7 +44,7 @@ pub(super) struct Tail {
     pub(super) checksum: Checksum,
     /// The time up to which the segment has all writes, without the watermark.
     pub(super) segment_ms: u64,
-    /// These are `None` or 0 below feature level 5.
+    /// `None` below feature level 5.
     pub(super) records_ms: Option<u64>,
     /// The time of the records in the last round, which an idle ring may not have stored.
     pub(super) checked_ms: u64,
