@@ -3,7 +3,7 @@
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::Output;
+use std::process::{Command, Output};
 use std::thread::{self, JoinHandle};
 
 use redis::cmd;
@@ -43,8 +43,8 @@ fn switch_to(from: &Node, to: SocketAddr) -> Output {
     from.output(&["dump", "switch", "--json", "--max-lag=1h", "--to", &to.to_string()])
 }
 
-/// Forwards one connection to `standby`. Before the promotion, it resumes the writes of `primary`.
-fn resume_before_promotion(primary: SocketAddr, standby: SocketAddr) -> SocketAddr {
+/// Forwards one connection to `standby`, and runs `interrupt` before the promotion.
+fn before_promotion(standby: SocketAddr, interrupt: impl FnOnce() + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
@@ -52,11 +52,11 @@ fn resume_before_promotion(primary: SocketAddr, standby: SocketAddr) -> SocketAd
         let mut server = TcpStream::connect(standby).unwrap();
         let (mut from, mut to) = (server.try_clone().unwrap(), client.try_clone().unwrap());
         thread::spawn(move || io::copy(&mut from, &mut to));
-        let (mut primary, mut request) = (connect(primary, 0).ok(), [0; 1_024]);
+        let (mut interrupt, mut request) = (Some(interrupt), [0; 1_024]);
         while let Ok(length @ 1..) = client.read(&mut request) {
             let is_promotion = String::from_utf8_lossy(&request[..length]).contains("RING.PROMOTE");
-            if let Some(mut primary) = primary.take_if(|_| is_promotion) {
-                cmd("RING.RESUME").exec(&mut primary).unwrap();
+            if let Some(interrupt) = interrupt.take_if(|_| is_promotion) {
+                interrupt();
             }
             server.write_all(&request[..length]).unwrap();
         }
@@ -138,8 +138,22 @@ fn a_switch_fails_if_the_writes_are_resumed_during_the_promotion() {
     let backups = TempDir::new().unwrap();
     let east = Node::started(&shipping_to(backups.path()));
     let west = start_successor(&east, backups.path());
-    let relay = resume_before_promotion(east.addresses().resp, west.addresses().resp);
+    let mut primary = connect(east.addresses().resp, 0).unwrap();
+    let resume = move || cmd("RING.RESUME").exec(&mut primary).unwrap();
+    let relay = before_promotion(west.addresses().resp, resume);
     assert_fails(&switch_to(&east, relay), "were resumed");
+}
+
+#[test]
+fn a_switch_is_unconfirmed_if_the_primary_dies_during_the_promotion() {
+    let backups = TempDir::new().unwrap();
+    let east = Node::started(&shipping_to(backups.path()));
+    let west = start_successor(&east, backups.path());
+    let pid = east.pid().to_string();
+    let kill =
+        move || assert!(Command::new("kill").args(["-KILL", &pid]).status().unwrap().success());
+    let relay = before_promotion(west.addresses().resp, kill);
+    assert_eq!(json(switch_to(&east, relay))["is_confirmed"], false);
 }
 
 #[test]

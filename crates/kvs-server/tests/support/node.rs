@@ -253,7 +253,7 @@ impl Node {
     /// Pauses the process with SIGSTOP. On Linux it waits for that, because the threads continue until one has taken the signal.
     pub(crate) fn freeze(&self) {
         self.signal("-STOP");
-        let stat = format!("/proc/{}/stat", self.child.as_ref().unwrap().id());
+        let stat = format!("/proc/{}/stat", self.pid());
         let is_stopped = || fs::read_to_string(&stat).ok().is_none_or(|it| it.contains(") T "));
         until_true("the node doesn't stop", is_stopped);
     }
@@ -319,10 +319,14 @@ impl Node {
     /// Returns a size from `/proc/PID/status` in MiB.
     #[cfg(target_os = "linux")]
     pub(crate) fn status_mib(&self, field: &str) -> u64 {
-        let id = self.child.as_ref().expect("the node is running").id();
+        let id = self.pid();
         let status = fs::read_to_string(format!("/proc/{id}/status")).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix(field)).unwrap();
         line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.as_ref().expect("the node is running").id()
     }
 
     /// Sends a signal, written as for `kill`.

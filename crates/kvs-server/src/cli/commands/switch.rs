@@ -62,13 +62,10 @@ impl Cluster {
         self.backups.writes_stopped.as_ref().filter(|it| it.successor == successor.name.id)
     }
 
-    /// Reads the status of backups again. Returns `None` without an answer.
-    async fn recheck(&self) -> Option<BackupStatus> {
-        timeout(RECHECK_MAX, backup_status::read(&self.server)).await.ok()?.ok()
-    }
-
+    /// Asks again whether the writes are stopped. Returns `None` without an answer.
     async fn is_stopped(&self) -> Option<bool> {
-        Some(self.recheck().await?.writes_stopped.is_some())
+        let status = timeout(RECHECK_MAX, backup_status::read(&self.server)).await.ok()?.ok()?;
+        Some(status.writes_stopped.is_some())
     }
 }
 
@@ -86,14 +83,13 @@ pub(super) async fn run(args: SwitchArgs, target: &Target, out: &mut Output) -> 
         primary => primary,
     };
     let switch = Switch { args, standby, spinner: progress::spinner(is_json, "checking"), is_json };
-    let promotion = match &primary {
+    let (promotion, is_confirmed) = match &primary {
         Ok(primary) => switch.complete(primary).await?,
-        Err(error) => switch.complete_without_primary(error).await?,
+        Err(error) => (switch.complete_without_primary(error).await?, false),
     };
     let Switch { standby, spinner, .. } = switch;
     drop(spinner);
 
-    let is_confirmed = primary.is_ok();
     let old =
         primary.map_or_else(|_| ClusterName::of_id(promotion.cluster.as_deref()), |it| it.name);
     let (new, time) = (&standby.name, precise(promotion.time_ms));
@@ -179,8 +175,9 @@ struct Switch {
 }
 
 impl Switch {
-    /// Runs the remaining steps, and confirms that the promotion includes all writes of the primary.
-    async fn complete(&self, primary: &Cluster) -> Result<Promotion> {
+    /// Runs the remaining steps, and checks that the promotion includes all writes of the primary. Also returns whether the
+    /// primary has confirmed afterwards that its writes are still stopped.
+    async fn complete(&self, primary: &Cluster) -> Result<(Promotion, bool)> {
         let (old, new) = (&primary.name, &self.standby.name);
         let stop = primary.stop_for(&self.standby);
         if old.id == new.id {
@@ -204,26 +201,28 @@ impl Switch {
             None => stop.and_then(|it| it.shipped_ms),
         };
         let promotion = self.promote().await?;
+        let (mut is_unaware, mut is_confirmed) = (false, false);
         if (stop.is_some() || stopped_ms.is_some()) && promotion.cluster.as_ref() == Some(&old.id) {
             // The primary also finds out from its backup, unless the standby can't write there.
             let told = timeout(RECHECK_MAX, primary.server.finish_switch(&new.id)).await;
-            if !matches!(told, Ok(Ok(()))) && promotion.fence != Fence::Recorded {
-                note(
-                    "WARNING: the old primary doesn't know of the promotion, so `kvs dump resume` would create a second primary; run this command again",
-                    self.is_json,
-                );
-            }
+            is_unaware = !matches!(told, Ok(Ok(()))) && promotion.fence != Fence::Recorded;
         }
         // Until the primary knows of the promotion, `kvs dump resume` needs no --force.
         if stopped_ms.is_some()
-            && let Some(status) = primary.recheck().await
+            && let Ok(status) = backup_status::read(&primary.server).await
         {
             let shipped_ms = status.writes_stopped.and_then(|it| it.shipped_ms).ok_or_else(|| {
                 incomplete(format!(
                     "{new} accepts writes, but may lack some: the writes of {old} were resumed during the promotion. Both clusters may be accepting writes; see `kvs dump status`. `kvs dump replay` recovers the old primary's writes from its backup"
                 ))
             })?;
-            stopped_ms = stopped_ms.max(Some(shipped_ms));
+            (stopped_ms, is_confirmed) = (stopped_ms.max(Some(shipped_ms)), true);
+        }
+        if is_unaware {
+            note(
+                "WARNING: the old primary doesn't know of the promotion, so `kvs dump resume` would create a second primary; run this command again",
+                self.is_json,
+            );
         }
         let reached_ms = promotion.time_ms.min(promotion.records_ms.unwrap_or(0));
         let time = precise(reached_ms);
@@ -231,7 +230,9 @@ impl Switch {
             _ if promotion.cluster.as_ref() != Some(&old.id) => Err(Failure::Refused(format!(
                 "{new} in --to is not a standby of {old}. {UNCHANGED}"
             ))),
-            Some(ms) if reached_ms >= ms && promotion.is_consistent => Ok(promotion),
+            Some(ms) if reached_ms >= ms && promotion.is_consistent => {
+                Ok((promotion, is_confirmed))
+            }
             Some(ms) => Err(incomplete(format!(
                 "{new} accepts writes, but may lack some: it was promoted with {}data as of {time}, and {old} accepted writes until {}. The old primary refuses writes now, and `kvs dump replay` recovers them from its backup",
                 if promotion.is_consistent { "the " } else { "inconsistent " },
