@@ -91,7 +91,8 @@ impl Member {
 
     /// Returns a message if the cluster is a standby without data. It is still ready, so it can be deployed before its primary.
     fn empty_warning(&self) -> Option<String> {
-        let is_empty = self.1.standby()?.status()?.records_ms.is_none();
+        let status = self.1.standby()?.status()?;
+        let is_empty = status.records_ms.or(status.time_ms).is_none();
         is_empty.then(|| "the standby has no base yet; see `kvs dump status`".to_owned())
     }
 }

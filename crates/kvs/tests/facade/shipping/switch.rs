@@ -131,5 +131,7 @@ async fn a_standby_that_restarts_without_the_backup_reports_the_time_of_its_data
     primary.storage.is_unreadable.store(true, SeqCst);
     let (standby, _tasks) = primary.standby(&nodes).await;
     until("the error", async || standby.status().unwrap().error.is_some()).await;
-    assert!(standby.status().unwrap().time_ms >= reached_ms);
+    let status = standby.status().unwrap();
+    assert!(status.time_ms >= reached_ms);
+    assert_eq!(status.records_ms, None, "the records are newer than their base");
 }

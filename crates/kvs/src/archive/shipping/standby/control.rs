@@ -159,13 +159,17 @@ impl Standby {
     pub fn status(&self) -> Option<StandbyStatus> {
         let (Some(_), source) = self.task.source().ok()? else { return None };
         let status = self.task.status();
+        // After a restart, only the backup tells how far the records are ahead of their base.
+        let is_unknown = source.has_record_log
+            && status.records_ms.is_none()
+            && status.time_ms > source.records_ms;
         Some(StandbyStatus {
             phase: match source {
                 Source { base: Some(_), records_ms: None, .. } => StandbyPhase::Loading,
                 Source { promote_at_ms: Some(_), .. } => StandbyPhase::Promoting,
                 _ => status.phase,
             },
-            records_ms: source.records_time(status.records_ms),
+            records_ms: source.records_time(status.records_ms).filter(|_| !is_unknown),
             chain: source.base.as_ref().map(|base| base.after.chain),
             cluster: source.base.map(|base| base.after.cluster),
             lag_ms: match status.time_ms {
