@@ -46,7 +46,9 @@ pub(crate) async fn run(args: &VerifyArgs, out: &mut Output) -> Result {
     let mut problem = problem(args, &report, current_ms, now_ms);
     let reason = head.and_then(|head| match head.replaced_ms {
         Some(_) => head.warning,
-        None => old_records(head.records_ms, latest_ms).map(|records| format!("its {records}")),
+        None => old_records(head.records_ms, latest_ms)
+            .filter(|_| report.problems.is_empty() && args.max_age.is_some())
+            .map(|_| "this is the time of its plain records; its other data is newer".to_owned()),
     });
     if let Some(reason) = reason {
         problem = problem.map(|problem| format!("{problem}. Note that {reason}"));
