@@ -57,7 +57,7 @@ pub(crate) enum DumpCommand {
     ///
     /// The exit status is 0 if the backup is intact. It is 1 if an object is damaged, missing or unreadable, if a fork is
     /// unresolved, or if the backup is older than --max-age. It is 2 for wrong arguments, and 3 if the directory or prefix
-    /// has no continuous backup. An S3 prefix without a final slash then counts as a missing archive, with status 1.
+    /// has no continuous backup. If such an S3 prefix has no final slash, it counts as a missing archive, with status 1.
     Verify(VerifyArgs),
     /// Choose the side of a fork that a continuous backup keeps; needs no store
     ///

@@ -6,7 +6,7 @@
 use std::io::{self, ErrorKind};
 
 use async_trait::async_trait;
-use kvs::archive::shipping::{LocalFile, Storage, cluster_beginning_chain, is_segment};
+use kvs::archive::shipping::{LocalFile, Storage, cluster_of_first_segment, is_segment};
 use kvs::env::blocking;
 
 use super::Condition;
@@ -25,7 +25,7 @@ impl Encrypted {
     /// Fails if `name` begins a chain in plaintext, although its cluster has an encrypted archive here. For a later segment, the
     /// shipper has had to read the one before it.
     async fn check_missing_key(&self, name: &str) -> io::Result<()> {
-        let Some(cluster) = cluster_beginning_chain(name).filter(|_| self.keys.is_none()) else {
+        let Some(cluster) = cluster_of_first_segment(name).filter(|_| self.keys.is_none()) else {
             return Ok(());
         };
         let is_encrypted_backup = |file: &&String| {

@@ -44,8 +44,8 @@ pub fn is_segment(name: &str) -> bool {
     name.ends_with(SEGMENT_SUFFIX)
 }
 
-/// Returns the short id of the cluster that begins a chain with the object `name`, if that is the first segment of one.
-pub fn cluster_beginning_chain(name: &str) -> Option<String> {
+/// If the object `name` is the first segment of a chain, returns the short id of its cluster.
+pub fn cluster_of_first_segment(name: &str) -> Option<String> {
     let (cluster, file) = name.strip_prefix("log/")?.split_once('/')?;
     let id = SegmentId { cluster: cluster.to_owned(), ..SegmentId::default() }.sibling(file)?;
     (id.number == 1).then_some(id.cluster)

@@ -42,7 +42,7 @@ mod verify;
 
 pub use changes::{Change, ChangeFilter, ChangeKind};
 pub use error::ShippingError;
-pub use format::{cluster_beginning_chain, is_segment};
+pub use format::{cluster_of_first_segment, is_segment};
 pub use locate::{RestorePoint, Selector, Span, Until};
 pub use primary::{Gap, SavedBase, Shipper, ShippingStatus, WriteStop};
 pub use replay::{ReplayProgress, Replayed};
