@@ -1,10 +1,9 @@
 //! RocksDB, the default persistent engine.
 //!
 //! Each [`RowKind`] has its own column family. Blocks are compressed with LZ4. A read served by the memtables or the
-//! block cache runs on the caller's thread. One that needs the disk returns `WouldBlock`, unless the whole store fits
-//! in the block cache: each block is then read at most once, which is cheaper than switching threads. Point reads also
-//! access files on the caller's thread while they have been fast, as they are from the page cache (`read_latency`). A
-//! write blocks only if it is synced, during a manual flush, or while RocksDB is stalling writers.
+//! block cache runs on the caller's thread. One that needs a file returns `WouldBlock`. The exception is a point read
+//! while such reads have been fast, as they are from the page cache (`read_latency`). A write blocks only if it is synced,
+//! during a manual flush, or while RocksDB is stalling writers.
 //!
 //! `database` handles opening and recovery, `bulk` SST ingestion, and `filters` the layout of filters and indexes.
 //! `manifest` and `table` verify those files.
@@ -79,9 +78,6 @@ const JOB_DISK_BYTES: u64 = 12 * LARGE_BUFFER_BYTES;
 /// scans.
 const TOMBSTONE_WINDOW_ROWS: usize = 32_768;
 
-/// The store's size is measured again after this many reads.
-const READS_PER_SIZE_CHECK: u32 = 4_096;
-
 /// Memory and statistics settings for RocksDB.
 #[derive(Clone, Copy, Debug)]
 pub struct Tuning {
@@ -152,7 +148,6 @@ pub struct RocksDb {
     tables: BulkLoader,
     /// The options that hold the statistics, if they are enabled.
     counts: Option<Options>,
-    size: Size,
     filters: Filters,
     latency: ReadLatency,
     reclaimer: Reclaimer,
@@ -220,7 +215,6 @@ impl RocksDb {
             tuning,
             tables,
             counts,
-            size: Size { cache_bytes: tuning.block_cache_bytes as u64, ..Size::default() },
             filters: Filters::new(tuning.block_cache_bytes),
             latency: ReadLatency::default(),
             reclaimer: Reclaimer::new(reclaim_unit),
@@ -272,8 +266,7 @@ impl RocksDb {
         visit: Visit<'_>,
     ) -> EngineResult<()> {
         let db = &*self.database.to_read()?;
-        let mut options =
-            read_options(if self.size.exceeds_cache(db) { wait } else { Wait::Allowed });
+        let mut options = read_options(wait);
         options.fill_cache(fills_cache);
         walk_with(db, options, range, order, visit)
     }
@@ -323,31 +316,6 @@ fn check_damage(db: &DB) -> EngineResult<()> {
     }
 }
 
-/// Tracks whether the store's files exceed the block cache.
-#[derive(Default)]
-struct Size {
-    cache_bytes: u64,
-    reads: AtomicU32,
-    exceeds_cache: AtomicBool,
-}
-
-impl Size {
-    /// Returns whether the files exceeded the cache when last measured. Call once per read.
-    fn exceeds_cache(&self, db: &DB) -> bool {
-        if self.reads.fetch_add(1, Ordering::Relaxed).is_multiple_of(READS_PER_SIZE_CHECK) {
-            let bytes = |kind: RowKind| {
-                let family = db.cf_handle(kind.name())?;
-                db.property_int_value_cf(family, properties::LIVE_SST_FILES_SIZE).ok()?
-            };
-            // An unknown size counts as too large.
-            let bytes = RowKind::ALL.iter().try_fold(0, |sum, kind| Some(sum + bytes(*kind)?));
-            let exceeds = bytes.is_none_or(|bytes| bytes > self.cache_bytes);
-            self.exceeds_cache.store(exceeds, Ordering::Relaxed);
-        }
-        self.exceeds_cache.load(Ordering::Relaxed)
-    }
-}
-
 impl Engine for RocksDb {
     fn name(&self) -> &'static str {
         "rocksdb"
@@ -363,12 +331,14 @@ impl Engine for RocksDb {
             let value = db.get_pinned_cf_opt(family(db, key)?, key, options);
             value.map_err(read_failed)
         };
-        let value = if self.size.exceeds_cache(db) {
-            let may_read_files = wait == Wait::Allowed || self.latency.is_low();
-            let options = if may_read_files { &self.read } else { &self.read_cached };
-            self.latency.measure(|| get(options))
-        } else {
-            get(&self.read)
+        let from_files = || self.latency.measure(|| get(&self.read));
+        let value = match wait {
+            Wait::Allowed => from_files(),
+            // Cache hits aren't measured, because they would hide a slow disk.
+            Wait::Never => match get(&self.read_cached) {
+                Err(EngineError::WouldBlock) if self.latency.is_low() => from_files(),
+                cached => cached,
+            },
         };
         if let Some(value) = value? {
             found(&value);

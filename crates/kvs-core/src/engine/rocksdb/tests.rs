@@ -133,6 +133,22 @@ fn point_reads_access_files_inline_only_while_they_are_fast() {
 }
 
 #[test]
+fn a_store_that_fits_the_cache_reads_no_file_inline_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || RocksDb::open(dir.path(), Tuning::default()).unwrap();
+    open().bulk_load(&even_rows(100_000)).unwrap();
+    let db = open();
+    let read = |n, wait| db.get(&key(n), wait, &mut |_| {});
+    read(0, Wait::Allowed).unwrap();
+    // Cache hits say nothing about the disk.
+    (0..2 * WINDOW_READS).for_each(|_| read(0, Wait::Never).unwrap());
+    assert!(matches!(read(90_000, Wait::Never), Err(EngineError::WouldBlock)));
+    let range = (Bound::Included(key(50_000)), Bound::Unbounded);
+    let scan = db.scan(&range, Order::Ascending, Wait::Never, &mut |_, _| ControlFlow::Break(()));
+    assert!(matches!(scan, Err(EngineError::WouldBlock)));
+}
+
+#[test]
 fn a_table_with_a_long_run_of_tombstones_is_compacted() {
     let (_dir, db) = create(|path| RocksDb::open(path, Tuning::default()));
     db.bulk_load(&even_rows(200_000)).unwrap();
