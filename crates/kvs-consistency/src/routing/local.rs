@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kvs_core::entity::Changes;
 use kvs_core::entity::operation::Access;
-use kvs_core::env::{Background, Env, after};
+use kvs_core::env::{Background, Env, after, uncancelled};
 use kvs_core::{CallOptions, Dba, EntityStore, Result};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -17,7 +17,7 @@ use crate::execute;
 use crate::gc;
 use crate::outbox::Courier;
 use crate::protocol::transaction::Unchanged;
-use crate::registry::Command;
+use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 use crate::transaction::{self, OpenTransaction};
 
@@ -45,6 +45,17 @@ impl Local {
     }
 }
 
+async fn run_locked(
+    store: &dyn EntityStore,
+    name: &Arc<[u8]>,
+    command: Command,
+    options: &CallOptions,
+    env: &Env,
+) -> Result<Answer, Failure> {
+    let turn = execute::try_lock(store, name, &command, options).await;
+    execute::run_with(store, name, Cow::Owned(command), turn, options, env).await
+}
+
 #[async_trait]
 impl Entities for Local {
     async fn execute(
@@ -65,13 +76,18 @@ impl Entities for Local {
         if command.leaves_garbage() {
             self.start_gc();
         }
-        let answer = match command.access() != Access::ReadRow {
-            true => {
-                let (store, env) = (&*self.store, &self.env);
-                let turn = execute::try_lock(store, name, &command, options).await;
-                execute::run_with(store, name, Cow::Owned(command), turn, options, env).await
+        let answer = match command.access() {
+            Access::ReadRow => command.apply(self.store.rows(), name, options, &self.env).await,
+            // A stream's query must release the lock even if its reader stops polling while it waits for the disk.
+            Access::ReadSnapshot => {
+                let (store, env) = (self.store.clone(), self.env.clone());
+                let (name, options) = (name.clone(), options.clone());
+                uncancelled(
+                    async move { run_locked(&*store, &name, command, &options, &env).await },
+                )
+                .await
             }
-            false => command.apply(self.store.rows(), name, options, &self.env).await,
+            Access::Write => run_locked(&*self.store, name, command, options, &self.env).await,
         };
         Ok(answer.unwrap_or_else(Answer::from))
     }
