@@ -28,6 +28,7 @@ use crate::notify::Changes;
 use crate::options::CallOptions;
 use crate::page::{Page, Row};
 use crate::page_stream;
+use crate::prefetch::Prefetch;
 use crate::rank::Ranks;
 use crate::scan::Scan;
 
@@ -145,6 +146,12 @@ pub trait Dba: Send + Sync + 'static {
     #[doc(hidden)]
     fn has_peers(&self) -> bool {
         self.wrapped().is_some_and(Dba::has_peers)
+    }
+
+    /// Returns the allowance of prefetches, if the rows are in a local store.
+    #[doc(hidden)]
+    fn prefetch(&self) -> Option<&Prefetch> {
+        self.wrapped()?.prefetch()
     }
 
     /// Returns whether data types may write the formats of feature level 3 to this store. That is so in an embedded entity

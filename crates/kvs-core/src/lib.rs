@@ -71,6 +71,7 @@ mod options;
 mod page;
 mod page_stream;
 mod pending_commits;
+mod prefetch;
 mod rank;
 mod records;
 mod shards;

@@ -77,6 +77,11 @@ impl Hash {
     /// Returns the values of `fields`, in order.
     async fn get(&self, fields: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
         let Some(form) = self.load().await? else { return Ok(vec![None; fields.len()]) };
+        if let Form::Rows(header) = &form {
+            self.rows
+                .read_ahead(fields.iter().filter_map(|field| row_key(header, &field.0).ok()))
+                .await;
+        }
         let (mut values, mut bytes) = (Vec::with_capacity(fields.len()), 0);
         for Bytes(field) in fields {
             let value = self.value(&form, field).await?;
@@ -123,6 +128,11 @@ impl Hash {
         fields.dedup_by(|one, other| one.0 == other.0);
         at_most("fields at once", fields.len(), FIELDS_AT_ONCE_MAX)?;
         let (is_new, mut batch) = (header.len == 0, Batch::new());
+        if !is_new {
+            self.rows
+                .read_ahead(fields.iter().filter_map(|(field, _)| row_key(&header, &field.0).ok()))
+                .await;
+        }
         for (Bytes(field), Bytes(value)) in fields {
             let clustering = row_key(&header, &field)?;
             if is_new || self.rows.row(&clustering).await?.is_none() {
@@ -153,6 +163,9 @@ impl Hash {
                 }
             }
             Some(Form::Rows(mut header)) => {
+                self.rows
+                    .read_ahead(fields.iter().filter_map(|field| row_key(&header, &field.0).ok()))
+                    .await;
                 let mut batch = Batch::new();
                 for Bytes(field) in fields {
                     let clustering = row_key(&header, &field)?;

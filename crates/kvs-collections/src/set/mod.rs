@@ -36,7 +36,9 @@ mod read;
 mod tests;
 mod write;
 
+use kvs_core::codec::Bytes;
 use kvs_core::entity::{Collection, CollectionState, Rows};
+use kvs_core::internal::ReadAhead;
 use kvs_core::{DbaError, Result};
 use serde::{Deserialize, Serialize};
 
@@ -89,6 +91,12 @@ impl<'a> Set<'a> {
         let mut key = self.header.key(&[kind]);
         key.extend_from_slice(&id.0);
         key
+    }
+
+    /// Loads the rows of `members` concurrently, if they may be on disk.
+    fn read_ahead<'m>(&self, members: impl Iterator<Item = &'m Bytes>) -> ReadAhead<'_> {
+        let keys = members.map(|Bytes(member)| self.key(MEMBERS, &MemberId::of(member)));
+        self.rows.read_ahead(keys.take(if self.len() == 0 { 0 } else { usize::MAX }))
     }
 
     /// Returns a member's slot, if the member exists.

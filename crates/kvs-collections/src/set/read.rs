@@ -11,6 +11,7 @@ use crate::sample;
 
 impl Set<'_> {
     pub(super) async fn contains(&self, members: &[Bytes]) -> Result<Vec<bool>> {
+        self.read_ahead(members.iter()).await;
         let mut found = Vec::with_capacity(members.len());
         for Bytes(member) in members {
             found.push(self.slot(&MemberId::of(member)).await?.is_some());

@@ -16,6 +16,7 @@ pub(super) const DELETES_MAX: u64 = 1_000;
 impl Set<'_> {
     /// Adds members through the empty `batch`, and returns the number of new ones.
     pub(super) async fn add(self, members: Vec<Bytes>, mut batch: Batch) -> Result<u64> {
+        self.read_ahead(members.iter()).await;
         let mut added = BTreeSet::new();
         for Bytes(member) in members {
             let id = MemberId::of(&member);
@@ -36,6 +37,7 @@ impl Set<'_> {
 
     /// Returns how many of the members existed.
     pub(super) async fn remove(self, members: Vec<Bytes>) -> Result<u64> {
+        self.read_ahead(members.iter()).await;
         let mut removed = BTreeMap::new();
         for Bytes(member) in members {
             let id = MemberId::of(&member);

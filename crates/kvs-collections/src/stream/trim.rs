@@ -113,7 +113,8 @@ impl Stream<'_> {
         }
         match first {
             Some(first) => {
-                (self.header.len, self.header.state.first_id) = (len - removed.entries, first)
+                (self.header.len, self.header.state.first_id) =
+                    (len.saturating_sub(removed.entries), first)
             }
             None => clear(&mut self.header),
         }

@@ -44,6 +44,7 @@ mod write;
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::{Collection, CollectionState, Ranking, Rows};
+use kvs_core::internal::ReadAhead;
 use kvs_core::{DbaError, Result};
 use serde::{Deserialize, Serialize};
 
@@ -98,6 +99,12 @@ impl<'a> ZSet<'a> {
 
     fn row_key(&self, id: &MemberId) -> Vec<u8> {
         self.header.key_of(&[&[MEMBERS], &id.cursor(), &id.0])
+    }
+
+    /// Loads the rows of `members` concurrently, if they may be on disk.
+    fn read_ahead<'m>(&self, members: impl Iterator<Item = &'m Bytes>) -> ReadAhead<'_> {
+        let keys = members.map(|Bytes(member)| self.row_key(&MemberId::of(member)));
+        self.rows.read_ahead(keys.take(if self.len() == 0 { 0 } else { usize::MAX }))
     }
 
     /// Reads a member's row, if the member exists.

@@ -55,6 +55,7 @@ pub(super) fn split_off(ranks: &mut Range<u64>, n: u64, is_reversed: bool) -> Ra
 
 impl ZSet<'_> {
     pub(super) async fn scores(&self, members: &[Bytes]) -> Result<Vec<Option<f64>>> {
+        self.read_ahead(members.iter()).await;
         let mut scores = Vec::with_capacity(members.len());
         for Bytes(member) in members {
             scores.push(self.row(&MemberId::of(member)).await?.map(|row| row.score));

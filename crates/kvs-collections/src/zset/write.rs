@@ -122,6 +122,7 @@ impl ZSet<'_> {
     ) -> Result<Added> {
         // The sort is stable, so a repeated member gets its scores in the given order.
         members.sort_by(|one, other| one.0.cmp(&other.0));
+        self.read_ahead(members.iter().map(|(member, _)| member)).await;
         let mut updates = Vec::<Update>::with_capacity(members.len());
         let mut added = Added::default();
         for (Bytes(member), score) in members {
@@ -163,6 +164,7 @@ impl ZSet<'_> {
 
     /// Returns how many of the members existed.
     pub(super) async fn remove(self, members: Vec<Bytes>) -> Result<u64> {
+        self.read_ahead(members.iter()).await;
         let mut writes = Writes::default();
         for Bytes(member) in BTreeSet::from_iter(members) {
             if let Update { id, stored: Some((_, entry_key)), .. } = self.update(member).await? {

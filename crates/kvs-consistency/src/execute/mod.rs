@@ -1,6 +1,7 @@
 //! Runs commands at the entity's owner.
 
 mod batch;
+mod prefetch;
 mod sweep;
 
 use std::borrow::Cow;
@@ -223,7 +224,8 @@ async fn with_lock(
     if needs_free_name(&command) {
         Box::pin(sweep::free_name(store, name, env)).await?;
     }
-    let turn = match store.begin(name.clone(), options).await? {
+    let locking = store.begin(name.clone(), options);
+    let turn = match prefetch::while_locking(locking, store, name, &command, env).await? {
         Begun::Turn(turn) => turn,
         Begun::Done(stored) => {
             return Ok((StoredReply::from_bytes(&stored)?.reply_to(name, digest, options)?, None));

@@ -11,6 +11,7 @@ mod pages;
 mod refused;
 mod released_store;
 mod schema_upgrade;
+mod slow_disk;
 mod string;
 mod table;
 mod timeline;

@@ -20,6 +20,7 @@ use crate::key_events::Topic;
 use crate::lock::{Held, Locks};
 use crate::options::CallOptions;
 use crate::page::Page;
+use crate::prefetch::Prefetch;
 use crate::rank::Ranks;
 use crate::scan::Scan;
 
@@ -200,6 +201,10 @@ impl Dba for CachedRows {
 
     fn locks(&self) -> Option<&Arc<Locks>> {
         Some(&self.locks)
+    }
+
+    fn prefetch(&self) -> Option<&Prefetch> {
+        self.rows.prefetch()
     }
 
     fn has_level_3(&self) -> bool {

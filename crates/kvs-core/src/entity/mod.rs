@@ -62,7 +62,7 @@ pub(crate) mod ranks;
 pub(crate) mod recent_builds;
 mod released;
 pub(crate) mod replies;
-mod rows;
+pub(crate) mod rows;
 mod scope;
 pub(crate) mod staging;
 mod store;

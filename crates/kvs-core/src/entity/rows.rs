@@ -7,6 +7,9 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
+use futures_util::future::{BoxFuture, FutureExt, OptionFuture};
+use futures_util::stream::{self, StreamExt};
+
 use super::{Scope, header};
 use crate::batch::{Batch, Op};
 use crate::codec::Value;
@@ -17,7 +20,17 @@ use crate::key::Key;
 use crate::lock::Held;
 use crate::options::CallOptions;
 use crate::page::Page;
+use crate::prefetch::Prefetch;
 use crate::scan::{Range, Scan, prefix_end};
+
+/// A read-ahead stops after this many rows or bytes, so that the rows are still cached when the command reads them.
+const READ_AHEAD_ROWS_MAX: usize = 1_024;
+const READ_AHEAD_BYTES_MAX: usize = 4 << 20;
+/// The number of reads that a read-ahead has in flight.
+const READ_AHEAD_CONCURRENCY: usize = 32;
+
+/// The future of [`Rows::read_ahead`].
+pub type ReadAhead<'a> = OptionFuture<BoxFuture<'a, ()>>;
 
 /// The rows of one entity: a store, a name, and the options of every call. Data types read and write through it.
 ///
@@ -139,6 +152,27 @@ impl Rows {
             return found;
         }
         self.dba.get_with(&Key::new(&*self.name, clustering), &self.options).await
+    }
+
+    /// Loads rows into the caches concurrently, for a command that will read them one after another. It does nothing, and doesn't
+    /// consume `keys`, unless there are several and the store has been reading from disk.
+    #[doc(hidden)]
+    pub fn read_ahead(&self, keys: impl Iterator<Item = Vec<u8>>) -> ReadAhead<'_> {
+        let is_worthwhile = keys.size_hint().1.is_none_or(|count| count > 1)
+            && self.dba.prefetch().is_some_and(Prefetch::try_begin);
+        is_worthwhile.then(|| self.load(keys.take(READ_AHEAD_ROWS_MAX).collect()).boxed()).into()
+    }
+
+    /// Reads rows and discards them. It stops at an error, which the command's own read will report.
+    async fn load(&self, keys: Vec<Vec<u8>>) {
+        let read = |key| self.get(key).map(|row| row.map(|row| row.map_or(0, |row| row.len())));
+        let mut sizes = stream::iter(keys).map(read).buffer_unordered(READ_AHEAD_CONCURRENCY);
+        let mut bytes = 0;
+        while bytes < READ_AHEAD_BYTES_MAX
+            && let Some(Ok(size)) = sizes.next().await
+        {
+            bytes += size;
+        }
     }
 
     /// Reads one page of a scan.

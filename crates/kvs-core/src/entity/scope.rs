@@ -19,6 +19,7 @@ use crate::key::Key;
 use crate::limits;
 use crate::options::CallOptions;
 use crate::page::Page;
+use crate::prefetch::Prefetch;
 use crate::rank::Ranks;
 use crate::scan::{Order, Range, ResumeToken, Scan, is_empty};
 use crate::simulated::Safeguard;
@@ -42,6 +43,7 @@ pub struct Scope {
     /// Locked after `written`, if both are held.
     undo_log: Option<Mutex<UndoLog>>,
     holds_lock: bool,
+    is_prefetch: bool,
     /// The number of rows read since the last yield.
     reads: AtomicUsize,
 }
@@ -50,12 +52,28 @@ impl Scope {
     /// Creates a scope for the entity `name` over the committed `rows`. The caller holds the entity's lock.
     pub fn new(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
         let (name, (written, ranked_writes, reads)) = (name.into(), Default::default());
-        Self { name, rows, written, ranked_writes, undo_log: None, holds_lock: true, reads }
+        Self {
+            name,
+            rows,
+            written,
+            ranked_writes,
+            undo_log: None,
+            holds_lock: true,
+            is_prefetch: false,
+            reads,
+        }
     }
 
     /// Creates a scope for a caller that doesn't hold the entity's lock, and will discard the writes.
     pub fn dry_run(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
         Self { holds_lock: false, ..Self::new(name, rows) }
+    }
+
+    /// Like [`dry_run`](Self::dry_run), for a caller that also discards the result. Ranks that aren't in memory are wrong or
+    /// refused, because without the lock they would need long scans.
+    #[doc(hidden)]
+    pub fn for_prefetch(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
+        Self { is_prefetch: true, ..Self::dry_run(name, rows) }
     }
 
     /// Creates a scope with initial uncommitted writes, by clustering key, with `None` for a delete.
@@ -162,6 +180,11 @@ impl Scope {
     /// Returns whether the scope's user holds the entity's lock.
     pub(super) fn holds_lock(&self) -> bool {
         self.holds_lock
+    }
+
+    /// Returns whether the scope is [for a prefetch](Self::for_prefetch).
+    pub(super) fn is_prefetch(&self) -> bool {
+        self.is_prefetch
     }
 
     /// Answers a read from the write buffer, or returns `None` if the committed row counts.
@@ -282,6 +305,10 @@ impl Dba for Scope {
             Ok(merge(committed, written.rows(), range, &scan))
         })
         .await
+    }
+
+    fn prefetch(&self) -> Option<&Prefetch> {
+        self.rows.prefetch()
     }
 
     fn has_level_3(&self) -> bool {

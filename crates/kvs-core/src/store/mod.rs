@@ -56,6 +56,7 @@ use crate::format::stored_key::RowKind;
 use crate::limits::BATCH_BYTES_MAX;
 use crate::lock::Locks;
 use crate::options::CallOptions;
+use crate::prefetch::Prefetch;
 use clock::SavedClock;
 use disk::Monitor;
 use group::GroupSync;
@@ -78,6 +79,9 @@ pub use rows::Rows;
 pub use stored_rows::StoredRows;
 pub use sync::Durability;
 pub use write_gate::WritePause;
+
+/// The number of waiting commands that prefetch at once without a memory budget. With one, each reader thread serves one.
+const PREFETCH_SLOTS: usize = 64;
 
 /// The earlier name of [`StoredRows`].
 pub type Raw = StoredRows;
@@ -104,6 +108,7 @@ pub struct Store {
     /// Reads and writes have separate threads, so that stalled writes don't delay reads.
     readers: Threads,
     writers: Threads,
+    prefetch: Arc<Prefetch>,
     gate: Arc<WriteGate>,
     poison: Arc<Poison>,
     mark: Option<Arc<SyncMarker>>,
@@ -135,6 +140,7 @@ impl Store {
             long_writes: Arc::default(),
             readers: Threads::within_budget(),
             writers: Threads::within_budget(),
+            prefetch: Arc::new(Prefetch::new(threads::limit().unwrap_or(PREFETCH_SLOTS))),
             gate: Arc::default(),
             poison,
             locks: Arc::default(),
@@ -292,7 +298,10 @@ impl Store {
         match work(&*self.engine, Wait::Never) {
             Err(EngineError::WouldBlock) => {
                 let threads = match io {
-                    Io::Read => &self.readers,
+                    Io::Read => {
+                        self.prefetch.record_wait();
+                        &self.readers
+                    }
                     Io::Write => &self.writers,
                     // The more synced writes wait at once, the more of them share a sync.
                     Io::Sync => &threads::UNLIMITED,

@@ -19,6 +19,7 @@ use crate::limits::{self, BATCH_BYTES_MAX, BATCH_OPS_MAX, PAGE_BYTES_MAX};
 use crate::lock::Locks;
 use crate::options::CallOptions;
 use crate::page::Page;
+use crate::prefetch::Prefetch;
 use crate::scan::{Order, ResumeToken, Scan, is_empty};
 use crate::stream;
 
@@ -227,6 +228,10 @@ impl Dba for Rows {
     async fn heads(&self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Heads> {
         let range = stored_key::prefix_range_after(self.kind, prefix, after);
         self.store.raw().heads(range, 0, limit).await
+    }
+
+    fn prefetch(&self) -> Option<&Prefetch> {
+        Some(&self.store.prefetch)
     }
 
     fn locks(&self) -> Option<&Arc<Locks>> {

@@ -9,6 +9,7 @@ use crate::engine::{Engine, WriteSet};
 use crate::error::Result;
 use crate::format::stored_key::RowKind;
 use crate::options::CallOptions;
+use crate::prefetch::Prefetch;
 use crate::scan::{Order, Range, is_empty, prefix_end};
 
 /// A view of a store below the [`Dba`](crate::Dba) contract: stored keys, stored values, and batches that span kinds.
@@ -23,6 +24,12 @@ pub struct StoredRows {
 impl StoredRows {
     pub(super) fn new(store: Store) -> Self {
         Self { store }
+    }
+
+    /// Returns the store's allowance of prefetches.
+    #[doc(hidden)]
+    pub fn prefetch(&self) -> &Prefetch {
+        &self.store.prefetch
     }
 
     /// Returns the value of a key.

@@ -22,12 +22,15 @@ pub(super) struct Threads(Option<Arc<Semaphore>>);
 /// No limit besides that of the pool.
 pub(super) static UNLIMITED: Threads = Threads(None);
 
+/// Returns the number of threads that the memory budget allows, if there is one.
+pub(super) fn limit() -> Option<usize> {
+    let threads = MemoryBudget::current()?.bytes() / BUDGET_BYTES_PER_THREAD;
+    Some(threads.min(THREADS_MAX) as usize)
+}
+
 impl Threads {
     pub(super) fn within_budget() -> Self {
-        Self(MemoryBudget::current().map(|budget| {
-            let threads = (budget.bytes() / BUDGET_BYTES_PER_THREAD).min(THREADS_MAX);
-            Arc::new(Semaphore::new(threads as usize))
-        }))
+        Self(limit().map(|threads| Arc::new(Semaphore::new(threads))))
     }
 
     /// Runs `job` on the blocking pool, once the limit allows it.

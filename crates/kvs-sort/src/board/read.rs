@@ -69,6 +69,9 @@ impl<'a> Reader<'a> {
         }
         let Self { standings, ranks, with_data } = self;
         let keys = standings.ranking.page(start..end, Order::Ascending).await?;
+        if *with_data {
+            standings.read_ahead_entries(keys.iter()).await;
+        }
         for (key, position) in keys.into_iter().zip(start + 1..) {
             let score = standings.rules.decode(&key)?;
             let rank = match (ranks, entries.last()) {
@@ -101,6 +104,7 @@ impl<'a> Reader<'a> {
     async fn among(&self, mut members: Vec<OrderedBytes>) -> Result<Entries> {
         members.sort_unstable();
         members.dedup();
+        self.standings.read_ahead(members.iter().map(|member| &*member.0)).await;
         let mut records = Vec::with_capacity(members.len());
         for member in &members {
             records.extend(self.standings.get(&member.0).await?);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kvs_core::entity::{Ranking, Rows};
+use kvs_core::internal::ReadAhead;
 use kvs_core::limits::{MEMBER_LENGTH, at_most};
 use kvs_core::{Batch, Op, Result};
 
@@ -83,6 +84,19 @@ impl<'a> Standings<'a> {
         let (head, mut data) = self.rules.split(&row)?;
         let seat = self.seats.is_some().then(|| Seat::take(&mut data)).transpose()?;
         Ok(Some(Record { key: [head, member].concat(), data: data.to_vec(), seat }))
+    }
+
+    /// Loads the rows of `members` concurrently, if they may be on disk.
+    pub(super) fn read_ahead<'m>(&self, members: impl Iterator<Item = &'m [u8]>) -> ReadAhead<'a> {
+        self.rows.read_ahead(members.map(|member| [&self.members, member].concat()))
+    }
+
+    /// Like [`read_ahead`](Self::read_ahead), for the members of these sort keys.
+    pub(super) fn read_ahead_entries<'k>(
+        &self,
+        keys: impl Iterator<Item = &'k Vec<u8>>,
+    ) -> ReadAhead<'a> {
+        self.read_ahead(keys.filter_map(|key| Some(self.rules.split(key).ok()?.1)))
     }
 
     /// Returns the 1-based rank of the entry with this sort key.

@@ -104,6 +104,7 @@ impl Board<'_> {
         let (mut batch, mut applied) = (Batch::new(), Vec::with_capacity(periods.len()));
         for mut period in periods {
             let mut standings = Standings::new(self, &period);
+            standings.read_ahead(submissions.iter().map(|it| &*it.member.0)).await;
             let mut results = Vec::with_capacity(submissions.len());
             for (submission, sequence) in submissions.iter().zip(self.header.state.sequence + 1..) {
                 results.push(standings.submit(options, submission, sequence).await?);

@@ -111,6 +111,8 @@ impl Table {
             is_approximate: asked != stored && find.has_long_integer(),
         };
         let ((rows, has_more), mut page) = (self.index_page(&query).await?, Filling::new());
+        let keys = rows.iter().filter_map(|row| skip_terms(row, find.index.len()));
+        self.rows.read_ahead(keys.map(|key| state.record(key))).await;
         for row in rows {
             let key = skip_terms(&row, find.index.len()).ok_or_else(dangling_index_row)?;
             let record = self.rows.get(state.record(key)).await?.ok_or_else(dangling_index_row)?;

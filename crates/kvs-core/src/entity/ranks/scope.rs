@@ -40,6 +40,14 @@ impl Scope {
         entity::ranks(&**self.rows()).ok_or_else(none)
     }
 
+    /// Prepares a query that may have to read rows. A prefetch ends here.
+    fn for_query<'a>(&self, part: Part<'a>) -> Result<Part<'a>> {
+        if self.is_prefetch() {
+            return Err(DbaError::Unsupported { operation: "a rank query", on: "in a prefetch" });
+        }
+        Ok(Part { in_turn: part.in_turn || self.holds_lock(), ..part })
+    }
+
     /// Returns the committed ranks, if the command has written nothing that could change them.
     fn unchanged(&self) -> Option<&dyn Ranks> {
         let is_empty = self.written().is_empty();
@@ -82,7 +90,11 @@ impl Scope {
 #[async_trait]
 impl Ranks for Scope {
     async fn rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Result<u64> {
-        let part = Part { in_turn: part.in_turn || self.holds_lock(), ..part };
+        if self.is_prefetch() {
+            // The command continues to the rows of its other members.
+            return Ok(0);
+        }
+        let part = self.for_query(part)?;
         if self.has_custom_sorted_writes(part) {
             return Scanned(self).rank(part, key, is_there).await;
         }
@@ -94,7 +106,7 @@ impl Ranks for Scope {
     }
 
     async fn select(&self, part: Part<'_>, position: u64) -> Result<Option<Vec<u8>>> {
-        let part = Part { in_turn: part.in_turn || self.holds_lock(), ..part };
+        let part = self.for_query(part)?;
         if self.has_custom_sorted_writes(part) {
             return Scanned(self).select(part, position).await;
         }
@@ -120,7 +132,7 @@ impl Ranks for Scope {
         order: Order,
         n: usize,
     ) -> Result<Vec<Vec<u8>>> {
-        let part = Part { in_turn: part.in_turn || self.holds_lock(), ..part };
+        let part = self.for_query(part)?;
         if self.has_custom_sorted_writes(part) {
             return Scanned(self).beyond(part, key, order, n).await;
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::entity::{CountedRows, Counts, Held, Ranks, lay_over};
+use kvs_core::internal::Prefetch;
 use kvs_core::limits::check_clustering;
 use kvs_core::{Batch, CallOptions, Dba, Key, Page, Result, Scan, stream};
 
@@ -42,6 +43,10 @@ impl Dba for MirrorRows {
             || rows::try_get(&driver.rows, bucket.id, bucket.now().generation, name, clustering);
         let found = unapplied.map(Ok).or_else(stored)?;
         Some(found.map(|found| unless_expired(clustering, found, || driver.env.clock.now_ms())))
+    }
+
+    fn prefetch(&self) -> Option<&Prefetch> {
+        Some(self.stored.driver.rows.prefetch())
     }
 
     async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {

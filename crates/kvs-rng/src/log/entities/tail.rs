@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::entity::{CountedRows, Counts, Held, Ranks, RowKey, header, lay_over};
+use kvs_core::internal::Prefetch;
 use kvs_core::limits::{check_clustering, check_partition};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Page, Result, Scan, stream};
 
@@ -243,6 +244,10 @@ impl Dba for TailRows {
             if over.is_empty() { Ok(page) } else { lay_over(page, &scan, |_| Ok(over)) }
         })
         .await
+    }
+
+    fn prefetch(&self) -> Option<&Prefetch> {
+        Some(self.driver.rows.prefetch())
     }
 
     fn has_level_3(&self) -> bool {

@@ -146,8 +146,11 @@ impl Cohorts<'_> {
         first: Seat,
         with_global_ranks: bool,
     ) -> Result<Cohort<OrderedBytes>> {
-        let mut entries = Vec::new();
-        for (place, rank) in self.table(&standings.summary, first).await?.into_iter().zip(1..) {
+        let (places, mut entries) = (self.table(&standings.summary, first).await?, Vec::new());
+        if self.board.header.state.has_data {
+            standings.read_ahead_entries(places.iter().map(|place| &place.key)).await;
+        }
+        for (place, rank) in places.into_iter().zip(1..) {
             let member = standings.rules.split(&place.key)?.1;
             let record =
                 if self.board.header.state.has_data { standings.get(member).await? } else { None };
