@@ -148,7 +148,7 @@ pub trait Dba: Send + Sync + 'static {
         self.wrapped().is_some_and(Dba::has_peers)
     }
 
-    /// Returns the allowance of prefetches, if the rows are in a local store.
+    /// Returns which entities are cold, if the rows are in a local store.
     #[doc(hidden)]
     fn prefetch(&self) -> Option<&Prefetch> {
         self.wrapped()?.prefetch()

@@ -1,57 +1,87 @@
-//! Decides when rows are worth reading before a command needs them.
+//! Tracks which entities are *cold*, so that their commands wait for the disk together.
 //!
 //! A command reads its rows one after another, and holds its entity's lock while it does. On a slow disk, all commands of an entity
-//! would therefore share one read at a time. Prefetching reads those rows concurrently, but wastes CPU time if they are cached. So
-//! each read that has to wait earns a few prefetches, and a store whose data is cached makes none.
+//! would therefore share one read at a time. Prefetches and lock-free reads avoid that, but waste CPU time if the rows are cached.
+//! So each read that has to wait earns its entity credit for a few of them, and an entity is cold while it has credit.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 
 use tokio::sync::{Semaphore, SemaphorePermit};
+use xxhash_rust::xxh3::xxh3_64;
 
-/// Prefetching continues while at least one command in this many needs the disk.
-const CREDIT_PER_WAIT: u32 = 8;
-/// Prefetching stops after this many commands that needed no disk.
-const CREDIT_MAX: u32 = 256;
+/// An entity stays cold while at least one command in this many needs the disk.
+const CREDIT_PER_WAIT: u8 = 8;
+/// The number of counters that the entities share. A collision only causes needless prefetches, or too few.
+const COUNTERS: usize = 4_096;
 
-/// A store's allowance of prefetches.
+/// The credit of a store's entities, and the limit on concurrent prefetches.
 pub struct Prefetch {
-    credit: AtomicU32,
+    credits: Box<[AtomicU8]>,
     slots: Semaphore,
 }
 
 impl Prefetch {
-    /// Creates the allowance of a store that lets `slots` waiting commands prefetch at once.
+    /// Lets `slots` waiting commands prefetch at once.
     pub(crate) fn new(slots: usize) -> Self {
-        Self { credit: AtomicU32::new(0), slots: Semaphore::new(slots) }
+        let credits = (0..COUNTERS).map(|_| AtomicU8::new(0)).collect();
+        Self { credits, slots: Semaphore::new(slots) }
     }
 
-    /// Records that a read has to wait for the disk.
-    pub(crate) fn record_wait(&self) {
-        let earn = |credit| (credit < CREDIT_MAX).then(|| CREDIT_MAX.min(credit + CREDIT_PER_WAIT));
-        let _ = self.credit.fetch_update(Relaxed, Relaxed, earn);
+    /// Awaits a `read` of the entity `name`, which earns credit if it has to wait.
+    pub async fn observe<T>(&self, name: &[u8], read: impl Future<Output = T>) -> T {
+        let (mut read, mut is_first) = (pin!(read), true);
+        poll_fn(|context| {
+            let polled = read.as_mut().poll(context);
+            if std::mem::take(&mut is_first) && polled.is_pending() {
+                self.update(name, |credit| Some(credit.saturating_add(CREDIT_PER_WAIT)));
+            }
+            polled
+        })
+        .await
     }
 
-    /// Returns whether a prefetch is worthwhile now, and if so counts it.
-    pub fn try_begin(&self) -> bool {
-        self.credit.fetch_update(Relaxed, Relaxed, |credit| credit.checked_sub(1)).is_ok()
+    /// Returns whether the entity has credit.
+    pub fn is_cold(&self, name: &[u8]) -> bool {
+        self.credit(name).is_some_and(|credit| credit.load(Relaxed) > 0)
+    }
+
+    /// Spends credit on one prefetch or lock-free read. Returns `false` if the entity has none.
+    pub fn try_spend(&self, name: &[u8]) -> bool {
+        self.update(name, |credit| credit.checked_sub(1))
     }
 
     /// Waits for one of the slots, which bound the memory of the commands that prefetch. They are granted in FIFO order, as locks are.
     pub async fn slot(&self) -> Option<SemaphorePermit<'_>> {
         self.slots.acquire().await.ok()
     }
+
+    fn credit(&self, name: &[u8]) -> Option<&AtomicU8> {
+        self.credits.get(xxh3_64(name) as usize % COUNTERS)
+    }
+
+    fn update(&self, name: &[u8], change: impl FnMut(u8) -> Option<u8>) -> bool {
+        self.credit(name).is_some_and(|it| it.fetch_update(Relaxed, Relaxed, change).is_ok())
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::task::yield_now;
+
     use super::*;
 
-    #[test]
-    fn only_reads_that_wait_earn_prefetches() {
+    #[tokio::test]
+    async fn only_reads_that_wait_earn_credit_and_only_for_their_entity() {
         let prefetch = Prefetch::new(1);
-        for (waits, earned) in [(0, 0), (1, CREDIT_PER_WAIT), (1_000, CREDIT_MAX)] {
-            (0..waits).for_each(|_| prefetch.record_wait());
-            assert_eq!((0..).find(|_| !prefetch.try_begin()), Some(earned));
+        for (waits, earned) in [(0, 0), (1, CREDIT_PER_WAIT), (1_000, u8::MAX)] {
+            prefetch.observe(b"cup", async {}).await;
+            for _ in 0..waits {
+                prefetch.observe(b"cup", yield_now()).await;
+            }
+            assert!(prefetch.is_cold(b"cup") == (waits > 0) && !prefetch.is_cold(b"league"));
+            assert_eq!((0..=u8::MAX).find(|_| !prefetch.try_spend(b"cup")), Some(earned));
         }
     }
 }

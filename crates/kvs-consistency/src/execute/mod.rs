@@ -3,6 +3,7 @@
 mod batch;
 mod prefetch;
 mod sweep;
+mod view;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -25,6 +26,7 @@ use crate::reply::{Answer, StoredReply, digest};
 use crate::timers;
 use crate::transaction::{self, record_build};
 pub(crate) use sweep::{reclaim_replies, sweep};
+pub(crate) use view::query_replica;
 
 /// Runs a command on the entity `name`, whose rows are in `scope`. Returns the encoded value that the command
 /// documents.
@@ -97,7 +99,11 @@ pub(crate) async fn try_lock(
     // Yield occasionally, so that a loop of commands that never wait doesn't starve other tasks. Every command passes
     // this point, so none overtakes one that has just yielded.
     consume_budget().await;
-    if options.command.is_some() || needs_store(command) || needs_free_name(command) {
+    if options.command.is_some()
+        || needs_store(command)
+        || needs_free_name(command)
+        || view::is_preferred(store, name, command, options)
+    {
         return None;
     }
     store.try_begin(name, options)
@@ -223,6 +229,12 @@ async fn with_lock(
     }
     if needs_free_name(&command) {
         Box::pin(sweep::free_name(store, name, env)).await?;
+    }
+    if view::is_preferred(store, name, &command, options)
+        && let Some(started) =
+            Box::pin(view::query_owner(store, name, &command, options, env)).await?
+    {
+        return Ok(started);
     }
     let locking = store.begin(name.clone(), options);
     let turn = match prefetch::while_locking(locking, store, name, &command, env).await? {

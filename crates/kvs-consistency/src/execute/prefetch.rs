@@ -9,14 +9,14 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, Either, select};
+use kvs_core::EntityStore;
 use kvs_core::entity::Scope;
 use kvs_core::env::Env;
 use kvs_core::internal::Prefetch;
-use kvs_core::{Dba, EntityStore};
 
 use crate::registry::{Command, Failure};
 
-/// Awaits `locking`. If that has to wait, and the store has been reading from disk, prefetches the rows of `command`.
+/// Awaits `locking`. If that has to wait, and the entity is cold, prefetches the rows of `command`.
 pub(super) async fn while_locking<T>(
     locking: BoxFuture<'_, T>,
     store: &dyn EntityStore,
@@ -27,11 +27,10 @@ pub(super) async fn while_locking<T>(
     let prefetch = async {
         // The lock's holder loads the header.
         if !command.is_header_only()
-            && let rows = store.rows()
-            && let Some(prefetch) = rows.prefetch().filter(|it| it.try_begin())
+            && let Some(prefetch) = store.prefetch().filter(|it| it.try_spend(name))
         {
             // The real run reports any error.
-            let _ = Box::pin(dry_run(prefetch, &rows, name, command, env)).await;
+            let _ = Box::pin(dry_run(prefetch, store, name, command, env)).await;
         }
         pending::<Infallible>().await
     };
@@ -43,7 +42,7 @@ pub(super) async fn while_locking<T>(
 
 async fn dry_run(
     prefetch: &Prefetch,
-    rows: &Arc<dyn Dba>,
+    store: &dyn EntityStore,
     name: &Arc<[u8]>,
     command: &Command,
     env: &Env,
@@ -51,7 +50,7 @@ async fn dry_run(
     let _slot = prefetch.slot().await;
     let (command, request) = command.clone().split_key()?;
     if command.data_type().is_some() {
-        let scope = Arc::new(Scope::for_prefetch(name.clone(), rows.clone()));
+        let scope = Arc::new(Scope::for_prefetch(name.clone(), store.rows()));
         command.apply_once(request, &scope, name, env, None).await?;
     }
     Ok(())

@@ -7,7 +7,7 @@
 //! 3. If it needn't be linearizable, it goes to a replica in this node's zone (`nearby.rs`).
 //! 4. If two identical queries are already running, it shares a call with any further ones (`cached_reads.rs`).
 //! 5. It runs at the owner, as a write does: directly if that is this node, and otherwise through the region
-//!    (`region.rs`).
+//!    (`region.rs`). If the entity is cold, the owner reads it without a lock, and then confirms its ownership (`execute/view.rs`).
 //!
 //! Paths 1, 3 and 4 are only for the queries that `registry/shareable.rs` lists.
 
@@ -45,9 +45,6 @@ use crate::reply::Answer;
 use crate::transaction::{self, OpenTransaction};
 use crate::waves::in_waves;
 
-/// The number of attempts to serve a query locally while writes keep changing its entity. Then the query goes to the
-/// owner.
-const VIEWS_MAX: usize = 3;
 /// The maximum number of lease requests that a node has in flight. Well below the calls that it may have in flight to
 /// another node, so that waiting transactions leave capacity for the ones that they wait for.
 const ACQUIRING_MAX: usize = 32;
@@ -134,31 +131,7 @@ impl NodeEntities {
             }
         }
         // Boxed to keep this future small.
-        Box::pin(self.query_rows(name, query, options)).await
-    }
-
-    /// Like [`query`](Self::query), for a query that needs more than the header.
-    async fn query_rows(
-        &self,
-        name: &[u8],
-        query: &Command,
-        options: &CallOptions,
-    ) -> Result<Option<Answer>> {
-        for _ in 0..VIEWS_MAX {
-            let Some(view) = self.store.snapshots().view(name, options).await? else {
-                return Ok(None);
-            };
-            let (rows, defaults) = (view.rows(), CallOptions::default());
-            let applied = query.clone().apply(rows, name, &defaults, &self.env).await;
-            if !view.end() {
-                continue;
-            }
-            return Ok(match applied {
-                Err(failure) if failure.is_retryable() => None,
-                applied => Some(applied.unwrap_or_else(Answer::from)),
-            });
-        }
-        Ok(None)
+        Box::pin(execute::query_replica(&*self.store, name, query, options, &self.env)).await
     }
 
     /// Sends the commands at `indexes` to their common owner in one batch. Returns each reply with its index.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures_util::future::{BoxFuture, FutureExt};
 use kvs_core::codec::Raw;
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
@@ -52,23 +53,38 @@ impl EntityHandler {
         Self { store, env, leases: Leases::default() }
     }
 
-    /// Runs a lease command outside of the mailbox, which transactions on other entities share.
-    fn lease(&self, message: Vec<u8>, call: &Call) -> Handled<Raw> {
+    /// Runs a command outside of the mailbox, so that the next message can start while it waits.
+    fn detached(&self, message: Vec<u8>, call: &Call) -> BoxFuture<'static, Reply> {
         let (leases, store, env) = (self.leases.clone(), self.store.clone(), self.env.clone());
         let (name, mut options) = (call.entity().clone(), call.options());
-        Handled::Later(Box::pin(async move {
-            let (restore, command) = restore::split(&message);
-            let (reports_events, command) = reporting::split(command);
-            let (command, session) = session::command(command);
-            options.reports_events = reports_events;
-            options.restore = restore;
-            options.session.clone_from(&session);
-            match finish(leases.start(&*store, &name, command, options, &env).await).await {
+        Box::pin(async move {
+            let command = unwrap_message(&message, &mut options);
+            let session = options.session.clone();
+            let started = match Command::is_lease(command) {
+                true => leases.start(&*store, &name, command, options, &env).await,
+                false => start(&*store, name, command, &options, &env).await,
+            };
+            match finish(started).await {
                 Ok(answer) => Ok(Raw(session::reply(answer, session.as_ref()))),
                 Err(failure) => failure_reply(failure),
             }
-        }))
+        })
     }
+}
+
+type Reply = Result<Raw, kvs_sharding::Failure>;
+
+/// Returns the encoded command of a message, and puts what is wrapped around it into `options`.
+fn unwrap_message<'a>(message: &'a [u8], options: &mut CallOptions) -> &'a [u8] {
+    let (restore, command) = restore::split(message);
+    let (reports_events, command) = reporting::split(command);
+    let (command, session) = session::command(command);
+    (options.restore, options.reports_events, options.session) = (restore, reports_events, session);
+    command
+}
+
+fn handled(reply: Reply) -> Handled<Raw> {
+    reply.map_or_else(Handled::Failed, Handled::Now)
 }
 
 #[async_trait]
@@ -80,27 +96,23 @@ impl Handler for EntityHandler {
     async fn activate(&self, _entity: &[u8]) {}
 
     async fn handle(&self, (): &mut (), Raw(message): Raw, call: &Call) -> Handled<Raw> {
-        let (restore, command) = restore::split(&message);
-        let (reports_events, command) = reporting::split(command);
-        let (command, session) = session::command(command);
+        let (name, mut options) = (call.entity().clone(), call.options());
+        let command = unwrap_message(&message, &mut options);
+        // Transactions on other entities share the mailbox.
         if Command::is_lease(command) {
-            return self.lease(message, call);
+            return Handled::Later(self.detached(message, call));
         }
-        let mut options = call.options();
-        options.restore = restore;
-        options.reports_events = reports_events;
-        options.session.clone_from(&session);
-        let name = call.entity().clone();
-        let started = start(&*self.store, name, command, &options, &self.env).await;
-        let (answer, submitted) = match started {
-            Ok(started) => started,
-            Err(failure) => {
-                return match failure_reply(failure) {
-                    Ok(reply) => Handled::Now(reply),
-                    Err(failure) => Handled::Failed(failure),
-                };
-            }
-        };
+        // The commands of a cold entity wait for the disk together. The first poll queues each for the entity's lock, in order.
+        if self.store.prefetch().is_some_and(|it| it.is_cold(&name)) {
+            let mut running = self.detached(message, call);
+            return (&mut running).now_or_never().map_or(Handled::Later(running), handled);
+        }
+        let (answer, submitted) =
+            match start(&*self.store, name, command, &options, &self.env).await {
+                Ok(started) => started,
+                Err(failure) => return handled(failure_reply(failure)),
+            };
+        let session = options.session.take();
         let reply = move || Raw(session::reply(answer, session.as_ref()));
         match submitted {
             None => Handled::Now(reply()),
@@ -133,7 +145,7 @@ impl Handler for EntityHandler {
 }
 
 /// Encodes a failure as a reply, or returns it as an error if the region should act on it, for example by rerouting.
-fn failure_reply(failure: Failure) -> Result<Raw, kvs_sharding::Failure> {
+fn failure_reply(failure: Failure) -> Reply {
     let for_sharding = match &failure {
         Failure::Dba(error) => kvs_sharding::Failure::of_store(error),
         _ => None,

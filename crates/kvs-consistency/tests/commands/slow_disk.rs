@@ -7,15 +7,17 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use kvs_consistency::{Board, Executor};
+use kvs_consistency::{Board, EntityHandler, Executor, REGION};
 use kvs_core::engine::memory::Memory;
 use kvs_core::engine::{Engine, EngineError, EngineResult, Visit, Wait, WriteSet};
 use kvs_core::entity::LocalEntities;
 use kvs_core::env::Env;
 use kvs_core::scan::Range;
 use kvs_core::{Durability, Order, RowKind, Store};
+use kvs_sharding::LocalSharding;
 use kvs_sort::board::{Column, Mode, Rules};
 use parking_lot::{Condvar, Mutex};
+use tokio::task::unconstrained;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const CLIENTS: usize = 8;
@@ -36,6 +38,15 @@ impl Disk {
     fn expect_together(&self, wanted: usize) {
         *self.0.1.lock() = Reads { wanted, ..Reads::default() };
         self.0.2.notify_all();
+    }
+
+    /// Polls `query` until it waits for the disk, which makes its entity cold, and then lets the read finish.
+    fn interrupt<F: Future>(&self, query: F) -> impl Future<Output = F::Output> + use<F> {
+        self.expect_together(usize::MAX);
+        let mut query = Box::pin(unconstrained(query));
+        assert!(query.as_mut().now_or_never().is_none());
+        self.expect_together(0);
+        query
     }
 
     #[track_caller]
@@ -96,19 +107,34 @@ fn players(count: usize) -> Vec<String> {
 }
 
 /// Returns a store with a board on which each of 100 players has its number as its score.
-async fn open() -> (Disk, Executor, Board<String, i64>) {
+async fn open(is_forwarded: bool) -> (Disk, Executor, Board<String, i64>) {
     let disk = Disk::default();
     let store = Store::new(disk.clone(), Durability::Os, Env::system());
-    let entities = LocalEntities::new(Arc::new(store.rows(RowKind::Entity)));
-    let kvs = Executor::local(Arc::new(entities), Env::system());
+    let entities = Arc::new(LocalEntities::new(Arc::new(store.rows(RowKind::Entity))));
+    let kvs = if is_forwarded {
+        let handler = EntityHandler::new(entities, Env::system());
+        Executor::remote(Arc::new(LocalSharding::default().start(REGION, handler).unwrap()))
+    } else {
+        Executor::local(entities, Env::system())
+    };
     let board = kvs.board("cup", &Rules::new([Column::int("points")])).await.unwrap();
     board.submit_all(Mode::Set, players(100).into_iter().zip(0_i64..)).await.unwrap();
+    disk.interrupt(board.get("player 99")).await.unwrap();
     (disk, kvs, board)
 }
 
 #[tokio::test]
 async fn commands_that_wait_for_a_lock_read_their_rows_together() {
-    let ((disk, kvs, board), players) = (open().await, players(CLIENTS));
+    submit_together(false).await;
+}
+
+#[tokio::test]
+async fn forwarded_commands_read_their_rows_together() {
+    submit_together(true).await;
+}
+
+async fn submit_together(is_forwarded: bool) {
+    let ((disk, kvs, board), players) = (open(is_forwarded).await, players(CLIENTS));
     disk.expect_together(CLIENTS);
     let add = async |player: &String| board.add(player, 1_000).await.unwrap().rank;
     assert_eq!(join_all(players.iter().map(add)).await, [Some(1); CLIENTS]);
@@ -117,6 +143,7 @@ async fn commands_that_wait_for_a_lock_read_their_rows_together() {
 
     let goals = kvs.zset::<String>("goals");
     goals.add("keeper", 0.0).await.unwrap();
+    assert_eq!(disk.interrupt(goals.score("player 99")).await.unwrap(), None);
     disk.expect_together(CLIENTS);
     let increment = async |player: &String| goals.increment(&**player, 1.0).await.unwrap();
     assert_eq!(join_all(players.iter().map(increment)).await, [1.0; CLIENTS]);
@@ -125,10 +152,12 @@ async fn commands_that_wait_for_a_lock_read_their_rows_together() {
 
 #[tokio::test]
 async fn a_command_on_many_members_reads_them_together() {
-    let ((disk, kvs, board), all, some) = (open().await, players(1_000), players(CLIENTS));
+    let ((disk, kvs, board), all, some) = (open(false).await, players(1_000), players(CLIENTS));
     let (goals, squad) = (kvs.zset::<String>("goals"), kvs.set::<String>("squad"));
     goals.add_all(all.iter().map(|player| (&**player, 1.0))).await.unwrap();
     squad.add_all(all.clone()).await.unwrap();
+    assert!(disk.interrupt(goals.score("player 99")).await.unwrap().is_some());
+    assert!(disk.interrupt(squad.contains("player 99")).await.unwrap());
 
     let commands = [
         async { board.among(&some).await.unwrap().entries.len() }.boxed_local(),
@@ -146,7 +175,7 @@ async fn a_command_on_many_members_reads_them_together() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prefetching_changes_no_score_and_no_rank() {
-    let ((_disk, _kvs, board), players) = (open().await, players(100));
+    let ((_disk, _kvs, board), players) = (open(false).await, players(100));
     let client = |first: usize| {
         let (board, players) = (board.clone(), players.clone());
         tokio::spawn(async move {
@@ -164,11 +193,8 @@ async fn prefetching_changes_no_score_and_no_rank() {
 
 #[tokio::test]
 async fn a_query_that_is_no_longer_polled_releases_its_lock() {
-    let (disk, _kvs, board) = open().await;
-    disk.expect_together(usize::MAX);
-    let mut query = Box::pin(tokio::task::unconstrained(board.get("player 1")));
-    assert!(query.as_mut().now_or_never().is_none());
-    disk.expect_together(0);
+    let (disk, _kvs, board) = open(false).await;
+    let query = disk.interrupt(board.get("player 1"));
     let write = async { board.add("player 2", 1).await.unwrap() };
     tokio::time::timeout(PATIENCE, write).await.unwrap();
     assert_eq!(query.await.unwrap().unwrap().score, 1);

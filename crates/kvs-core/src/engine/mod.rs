@@ -239,6 +239,12 @@ pub trait Engine: Send + Sync + 'static {
         Duration::ZERO
     }
 
+    /// Returns the latency of a read that a simulated disk has refused with `WouldBlock`.
+    #[doc(hidden)]
+    fn read_time(&self) -> Option<Duration> {
+        None
+    }
+
     /// Returns whether calls of this kind hang on a simulated disk, which then returns `WouldBlock` unless it may block.
     /// The caller waits on the runtime's clock.
     #[doc(hidden)]

@@ -28,6 +28,7 @@ use crate::limits;
 use crate::lock::{Locks, within};
 use crate::notify::Watches;
 use crate::options::CallOptions;
+use crate::prefetch::Prefetch;
 
 /// An [`EntityStore`] over any [`Dba`], for one process: one lock per entity in use, and one atomic batch per command.
 /// Clones share the locks.
@@ -163,6 +164,10 @@ impl EntityStore for LocalEntities {
 
     fn header_of(&self, turn: &Turn) -> Option<Option<Vec<u8>>> {
         self.rows.cached_header(turn.name()).map(Some)
+    }
+
+    fn prefetch(&self) -> Option<&Prefetch> {
+        self.rows.prefetch()
     }
 
     fn as_transactions(&self) -> Option<&dyn capability::Transactions> {

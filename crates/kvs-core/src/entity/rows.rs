@@ -20,7 +20,6 @@ use crate::key::Key;
 use crate::lock::Held;
 use crate::options::CallOptions;
 use crate::page::Page;
-use crate::prefetch::Prefetch;
 use crate::scan::{Range, Scan, prefix_end};
 
 /// A read-ahead stops after this many rows or bytes, so that the rows are still cached when the command reads them.
@@ -155,11 +154,11 @@ impl Rows {
     }
 
     /// Loads rows into the caches concurrently, for a command that will read them one after another. It does nothing, and doesn't
-    /// consume `keys`, unless there are several and the store has been reading from disk.
+    /// consume `keys`, unless there are several and the entity has been read from disk recently.
     #[doc(hidden)]
     pub fn read_ahead(&self, keys: impl Iterator<Item = Vec<u8>>) -> ReadAhead<'_> {
         let is_worthwhile = keys.size_hint().1.is_none_or(|count| count > 1)
-            && self.dba.prefetch().is_some_and(Prefetch::try_begin);
+            && self.dba.prefetch().is_some_and(|it| it.try_spend(&self.name));
         is_worthwhile.then(|| self.load(keys.take(READ_AHEAD_ROWS_MAX).collect()).boxed()).into()
     }
 

@@ -21,6 +21,7 @@ use crate::dba::Dba;
 use crate::error::{DbaError, Result};
 use crate::notify::Changes;
 use crate::options::CallOptions;
+use crate::prefetch::Prefetch;
 
 const NO_TRANSACTIONS: DbaError =
     DbaError::Unsupported { operation: "a transaction", on: "in this store" };
@@ -113,6 +114,12 @@ pub trait EntityStore: Send + Sync + 'static {
     /// uncommitted or stale data.
     fn confirms_reads(&self) -> bool {
         false
+    }
+
+    /// Returns which entities are cold, if the store tracks that.
+    #[doc(hidden)]
+    fn prefetch(&self) -> Option<&Prefetch> {
+        None
     }
 
     /// Fails if writes are currently blocked for all entities, regardless of their owners.

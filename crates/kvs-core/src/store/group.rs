@@ -66,7 +66,7 @@ impl GroupSync {
             if !simulated.is_zero() {
                 tokio::time::sleep(simulated).await;
             }
-            shared.engine.simulate_hang(Io::Sync).await;
+            shared.engine.simulate_delay(Io::Sync).await;
             match shared.engine.sync(Wait::Never) {
                 Err(EngineError::WouldBlock) => {
                     Shared::start(shared, target);

@@ -298,10 +298,7 @@ impl Store {
         match work(&*self.engine, Wait::Never) {
             Err(EngineError::WouldBlock) => {
                 let threads = match io {
-                    Io::Read => {
-                        self.prefetch.record_wait();
-                        &self.readers
-                    }
+                    Io::Read => &self.readers,
                     Io::Write => &self.writers,
                     // The more synced writes wait at once, the more of them share a sync.
                     Io::Sync => &threads::UNLIMITED,
@@ -309,7 +306,7 @@ impl Store {
                 let job = self.blocking_job(operation, options, work);
                 // Boxed, so that the slow path doesn't enlarge every call's future.
                 Box::pin(async move {
-                    self.engine.simulate_hang(io).await;
+                    self.engine.simulate_delay(io).await;
                     threads.run(job).await
                 })
                 .await

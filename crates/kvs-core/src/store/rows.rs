@@ -96,19 +96,17 @@ impl Rows {
     async fn read(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
         key.check()?;
         let stored = stored_key::encode(self.kind, key.partition(), key.clustering());
-        let found = self
-            .store
-            .run("get", options, move |engine, wait| {
-                let mut found = None;
-                engine.get(&stored, wait, &mut |value| {
-                    found = Some(
-                        Envelope::decode(value)
-                            .map(|envelope| (envelope.expires_at_ms, envelope.payload.to_vec())),
-                    );
-                })?;
-                Ok(found)
-            })
-            .await?;
+        let read = self.store.run("get", options, move |engine, wait| {
+            let mut found = None;
+            engine.get(&stored, wait, &mut |value| {
+                found = Some(
+                    Envelope::decode(value)
+                        .map(|envelope| (envelope.expires_at_ms, envelope.payload.to_vec())),
+                );
+            })?;
+            Ok(found)
+        });
+        let found = self.store.prefetch.observe(key.partition(), read).await?;
         let Some((expires_at_ms, value)) = found.transpose()? else { return Ok(None) };
         let expired = expires_at_ms.is_some_and(|at| at <= self.now_ms()());
         Ok((!expired).then_some(value))
@@ -212,9 +210,9 @@ impl Dba for Rows {
             return Ok(Page::default());
         }
         let range = stored_key::partition_range(self.kind, partition, &range);
-        let partition = stored_key::partition_prefix(self.kind, partition);
-        let (order, limit, skip) = (scan.ordering(), scan.page_rows(), partition.len());
-        let scan = PartitionScan { partition, range, order };
+        let prefix = stored_key::partition_prefix(self.kind, partition);
+        let (order, limit, skip) = (scan.ordering(), scan.page_rows(), prefix.len());
+        let scan = PartitionScan { partition: prefix, range, order };
         let (now_ms, tombstones) = (self.now_ms(), self.store.tombstones.clone());
         let page = self.store.run("scan", options, move |_, wait| {
             let visit = |page: &mut PageBuilder, key: &[u8], value: &[u8]| {
@@ -222,7 +220,7 @@ impl Dba for Rows {
             };
             tombstones.scan(&scan, wait, || PageBuilder::new(order, limit), visit)
         });
-        page.await?.finish()
+        self.store.prefetch.observe(partition, page).await?.finish()
     }
 
     async fn heads(&self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Heads> {

@@ -26,7 +26,7 @@ impl StoredRows {
         Self { store }
     }
 
-    /// Returns the store's allowance of prefetches.
+    /// Returns which entities of the store are cold.
     #[doc(hidden)]
     pub fn prefetch(&self) -> &Prefetch {
         &self.store.prefetch

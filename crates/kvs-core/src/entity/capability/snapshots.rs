@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::dba::Dba;
+use crate::entity::turn::Turn;
 use crate::entity::view::View;
 use crate::error::Result;
 use crate::options::CallOptions;
@@ -21,6 +22,13 @@ pub trait Snapshots: Send + Sync {
     /// Like [`view`](Self::view), for a query that needs only the [`header`](crate::entity::header) of the entity `name`.
     /// `Some(None)` means that the entity doesn't exist, and `None` that the query needs a view or a command.
     async fn header(&self, name: &[u8], options: &CallOptions) -> Result<Option<Option<Vec<u8>>>>;
+
+    /// Starts a linearizable query without the entity's lock, or returns `None` unless this store is the owner. Any
+    /// [`view`](Self::view) that begins later has all acknowledged writes, provided that submitting the turn without writes succeeds.
+    #[doc(hidden)]
+    fn begin_query(&self, _name: &Arc<[u8]>, _options: &CallOptions) -> Option<Turn> {
+        None
+    }
 
     /// Pins a snapshot of the entity `name` for a reader that makes many calls while commands continue, and returns its
     /// id for [`pinned`](Self::pinned). The snapshot includes every acknowledged write.

@@ -88,8 +88,13 @@ impl Monitor {
         self.engine.try_read_recursive().and_then(|it| it.as_deref().map(ask)).unwrap_or_default()
     }
 
-    /// Waits for as long as a simulated disk hangs. Like a real call, the wait counts as running even if its caller gives up.
-    pub(in crate::store) async fn simulate_hang(self: &Arc<Self>, io: Io) {
+    /// Waits for as long as a simulated disk takes or hangs. Like a real call, the wait counts as running even if its caller gives up.
+    pub(in crate::store) async fn simulate_delay(self: &Arc<Self>, io: Io) {
+        if io == Io::Read
+            && let Some(time) = self.ask(|engine| engine.read_time())
+        {
+            tokio::time::sleep(time).await;
+        }
         if self.hangs(io) {
             let this = self.clone();
             let waiting = uncancelled(async move {

@@ -96,7 +96,7 @@ impl<'a> Disk<'a> {
         loop {
             self.store.disk.force_check();
             self.store.check_space(STEP_BYTES, Priority::Freeing).await?;
-            self.monitor.simulate_hang(Io::Read).await;
+            self.monitor.simulate_delay(Io::Read).await;
             if let Some(unreadable) = self.run(OPERATION, Monitor::copy_page).await? {
                 rebuild.lost.extend(unreadable.without(&self.monitor.vital.spans()).iter());
                 return Ok(rebuild);

@@ -49,7 +49,7 @@ impl<'a> Disk<'a> {
 impl Scrub<'_> {
     /// Verifies some data. Returns its size in bytes, or `None` once the pass is complete.
     pub async fn step(&mut self) -> Result<Option<u64>> {
-        self.disk.monitor.simulate_hang(Io::Read).await;
+        self.disk.monitor.simulate_delay(Io::Read).await;
         let pass = self.pass.clone();
         let step = move |monitor: &Monitor| {
             monitor.with(Wait::Allowed, |engine| pass.lock().step(monitor, engine))

@@ -115,7 +115,7 @@ impl Driver {
         bucket: &Arc<BucketLog>,
         state: &mut State,
         is_pipelined: bool,
-        lock: &Held,
+        lock: Option<&Held>,
     ) -> Option<Unsealed> {
         if state.awaits_commit() {
             return None;
@@ -128,7 +128,7 @@ impl Driver {
         let batch = state.batch.as_mut()?;
         let was_scheduled = mem::replace(&mut batch.is_scheduled, true);
         let is_large = batch.bytes >= BYTES_ENOUGH;
-        if is_direct && !is_large && lock.has_waiters() {
+        if is_direct && !is_large && lock.is_some_and(Held::has_waiters) {
             if !was_scheduled {
                 spawn(self.clone().linger(bucket.clone(), batch.number));
             }

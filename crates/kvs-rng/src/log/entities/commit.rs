@@ -142,13 +142,13 @@ fn join(
         .for_each(|(name, _)| driver.watches.changed(name));
     let ticket = state.join_batch(guard.epoch, writes, (size, priority));
     guard.counts.apply();
-    let unsealed = driver.joined(bucket, &mut state, is_pipelined, &guard.lock);
+    let unsealed = driver.joined(bucket, &mut state, is_pipelined, guard.lock.as_ref());
     let patience = state.read_patience();
     drop(state);
     let CommandGuard { bucket, until, session, pending, slot, lock, other_locks, .. } = guard;
-    match pending.as_ref().filter(|_| other_locks.is_empty()) {
-        Some(pending) => pending.release(lock),
-        None => drop((lock, other_locks)),
+    match (pending.as_ref().filter(|_| other_locks.is_empty()), lock) {
+        (Some(pending), Some(lock)) => pending.release(lock),
+        (_, lock) => drop((lock, other_locks)),
     }
     if let Some(batch) = &unsealed {
         driver.schedule(&bucket, name, batch);

@@ -30,7 +30,7 @@ use futures_util::future::BoxFuture;
 use kvs_core::entity::capability::Usage;
 use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Begun, Changes, Held, PendingCommits, Turn, View, capability, history};
-use kvs_core::internal::{IMPORT_JOB, IMPORT_PREFIX, PULL_JOB, RecentBuilds};
+use kvs_core::internal::{IMPORT_JOB, IMPORT_PREFIX, PULL_JOB, Prefetch, RecentBuilds};
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
     Batch, CallOptions, CommandId, Database, Dba, DbaError, EntityStore, Outcome, Result, Session,
@@ -84,7 +84,8 @@ struct CommandGuard {
     slot: CommandSlot,
     /// Declared before the locks, so that it is dropped while they are held.
     counts: PendingCounts,
-    lock: Held,
+    /// `None` for a query that reads through a view.
+    lock: Option<Held>,
     /// The locks of a transaction's other entities.
     other_locks: Vec<Held>,
     /// The other buckets of a cross-bucket transaction.
@@ -98,7 +99,7 @@ impl CommandGuard {
     fn new(
         (bucket, epoch): (Arc<BucketLog>, Epoch),
         slot: CommandSlot,
-        lock: Held,
+        lock: Option<Held>,
         until: Instant,
         options: &CallOptions,
     ) -> Self {
@@ -184,6 +185,21 @@ impl Entities {
         left.or_else(|| self.driver.buckets.locks.try_lock(name))
     }
 
+    /// Starts a command without waiting, if this node is the owner. Only a query through a view needs no lock.
+    fn try_start(&self, name: &Arc<[u8]>, options: &CallOptions, is_locking: bool) -> Option<Turn> {
+        let is_checked = self.driver.participation.clock.is_open();
+        if options.command.is_some() || !is_checked || check_partition(name).is_err() {
+            return None;
+        }
+        // If the owner is deposed after this, it rejects whatever is submitted under this epoch.
+        let (bucket, epoch) = self.driver.owned(name)?;
+        let (until, slot) = (self.until(options).ok()?, CommandSlot::new(&bucket).ok()?);
+        let lock = if is_locking { Some(self.try_lock(name, options)?) } else { None };
+        let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
+        self.admit_read(name, &guard).ok()?;
+        Some(Turn::new(name.clone(), None, guard))
+    }
+
     /// Submits a command on several entities.
     async fn submit_transaction(
         self,
@@ -266,7 +282,7 @@ impl EntityStore for Entities {
         };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
         self.driver.participation.clock.pass(until).await?;
-        let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
+        let guard = CommandGuard::new((bucket, epoch), slot, Some(lock), until, options);
         self.admit_read(&name, &guard)?;
         match options.command {
             Some(_) => Box::pin(self.start_command(name, guard, options)).await,
@@ -298,17 +314,7 @@ impl EntityStore for Entities {
     }
 
     fn try_begin(&self, name: &Arc<[u8]>, options: &CallOptions) -> Option<Turn> {
-        let is_checked = self.driver.participation.clock.is_open();
-        if options.command.is_some() || !is_checked || check_partition(name).is_err() {
-            return None;
-        }
-        // If the owner is deposed after this, it rejects whatever is submitted under this epoch.
-        let (bucket, epoch) = self.driver.owned(name)?;
-        let (until, slot) = (self.until(options).ok()?, CommandSlot::new(&bucket).ok()?);
-        let lock = self.try_lock(name, options)?;
-        let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
-        self.admit_read(name, &guard).ok()?;
-        Some(Turn::new(name.clone(), None, guard))
+        self.try_start(name, options, true)
     }
 
     fn try_header(&self, name: &[u8], options: &CallOptions) -> Option<Option<Vec<u8>>> {
@@ -336,6 +342,10 @@ impl EntityStore for Entities {
 
     fn confirms_reads(&self) -> bool {
         true
+    }
+
+    fn prefetch(&self) -> Option<&Prefetch> {
+        Some(self.driver.rows.prefetch())
     }
 
     fn check_writable(&self) -> Result<()> {
@@ -396,7 +406,7 @@ impl capability::Transactions for Entities {
             },
             participants,
             _transaction: Some(bucket.transactions.clone()),
-            ..CommandGuard::new((bucket, epoch), slot, lock, until, options)
+            ..CommandGuard::new((bucket, epoch), slot, Some(lock), until, options)
         };
         names.iter().try_for_each(|name| self.admit_read(name, &guard))?;
         self.start_command(name, guard, options).await
@@ -474,6 +484,11 @@ impl capability::Snapshots for Entities {
             self.driver.counters.viewed();
         }
         Ok(header)
+    }
+
+    /// An owner serves only once it has committed an entry of its epoch, so its replica has all acknowledged writes.
+    fn begin_query(&self, name: &Arc<[u8]>, options: &CallOptions) -> Option<Turn> {
+        self.try_start(name, options, false)
     }
 
     async fn pin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64> {

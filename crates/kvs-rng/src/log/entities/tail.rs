@@ -39,7 +39,8 @@ pub(super) async fn stored(
 ) -> Result<Option<Vec<u8>>> {
     loop {
         let generation = bucket.now().generation;
-        let found = rows::get(&driver.rows, bucket.id, generation, key).await?;
+        let read = rows::get(&driver.rows, bucket.id, generation, key);
+        let found = driver.rows.prefetch().observe(key.partition(), read).await?;
         // Retry if a snapshot replaced the rows during the read.
         if bucket.now().generation == generation {
             return Ok(found);
@@ -147,8 +148,8 @@ impl Dba for CommittedRows {
         loop {
             let generation = bucket.now().generation;
             let clock = &*driver.env.clock;
-            let page =
-                rows::scan(&driver.rows, clock, bucket.id, generation, partition, scan).await?;
+            let read = rows::scan(&driver.rows, clock, bucket.id, generation, partition, scan);
+            let page = driver.rows.prefetch().observe(partition, read).await?;
             if bucket.now().generation == generation {
                 return Ok(page);
             }

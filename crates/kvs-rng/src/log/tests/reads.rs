@@ -34,6 +34,23 @@ async fn a_read_asks_only_a_majority() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_query_without_the_lock_needs_a_majority_but_no_lock() {
+    let (cluster, owner) = idle_cluster(3, "3,2,2").await;
+    let (name, options) = (Arc::from(*b"a"), CallOptions::default());
+    let begin = |logs: &Logs| {
+        let store: Arc<dyn EntityStore> = logs.entities();
+        let turn = store.snapshots().begin_query(&name, &options)?;
+        Some(store.submit(turn, Batch::new(), Vec::new()))
+    };
+    let replicas = cluster.replicas("a");
+    assert!(begin(&cluster.logs(replicas[1]).unwrap()).is_none());
+    let _locked = owner.entities().begin(name.clone(), &options).await.unwrap();
+    begin(&owner).unwrap().await.unwrap();
+    cluster.cut(replicas[0]);
+    assert!(begin(&owner).unwrap().await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_frozen_slow_or_dead_replica_delays_one_read_briefly() {
     let faults: [fn(&Cluster, usize); 3] = [
         Cluster::cut,
