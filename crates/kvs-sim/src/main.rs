@@ -52,6 +52,9 @@ struct Cli {
     /// Give one node a disk that flips bits, loses synced writes, fails reads or hangs. By default, some seeds do.
     #[arg(long, conflicts_with = "without", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     bad_disk: Option<bool>,
+    /// Make a quarter of the reads wait for the disk.
+    #[arg(long)]
+    slow_reads: bool,
     /// Add the workload `http-shop`. By default, half of the seeds do, unless another option restricts the workloads.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     http: Option<bool>,
@@ -131,7 +134,7 @@ fn main() -> ExitCode {
         if cli.has_bad_disk(seed) {
             scenario = scenario.with_bad_disk();
         }
-        let done = run(scenario);
+        let done = run(Scenario { slow_reads: cli.slow_reads, ..scenario });
         let took = clock.monotonic().saturating_sub(start);
         print_summary(&done, took.as_millis());
         if cli.verbose {
@@ -239,11 +242,12 @@ fn print_violations(run: &Run, cli: &Cli) {
     let incident = incident.map_or(String::new(), |it| format!(" --incident {}", it.get_name()));
     let read_only =
         cli.read_only_standby.map_or(String::new(), |it| format!(" --read-only-standby={it}"));
+    let slow_reads = if cli.slow_reads { " --slow-reads" } else { "" };
     let short = if cli.short { " --short" } else { "" };
     let http = cli.http.map_or(String::new(), |it| format!(" --http={it}"));
     let bad_disk = cli.bad_disk.map_or(String::new(), |it| format!(" --bad-disk={it}"));
     println!(
-        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{incident}{read_only}{bad_disk}{http}{short} --verbose"
+        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{incident}{read_only}{bad_disk}{slow_reads}{http}{short} --verbose"
     );
 }
 

@@ -205,6 +205,7 @@ impl World {
         let machine = |index, clock: SimClock, pause: Pause| Machine {
             disk: SimDisk::new(mints.clone())
                 .with_clock(clock.clone())
+                .with_slow_reads(scenario.slow_reads)
                 .with_cpu(Cpu::new(pause.clone())),
             clock,
             pause,

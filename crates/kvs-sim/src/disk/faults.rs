@@ -9,7 +9,7 @@ use kvs_core::scan::{half_open, is_empty};
 use kvs_core::{Order, Range, RowKind};
 use parking_lot::MutexGuard;
 
-use super::{Rows, SimDisk, State};
+use super::{Rows, SimDisk, State, UNCACHED_EVERY};
 
 /// A fault of one disk, or the end of one.
 ///
@@ -179,6 +179,13 @@ impl SimDisk {
             return Err(EngineError::WouldBlock);
         }
         let mut state = self.state.lock();
+        if self.has_slow_reads && io == Io::Read && wait == Wait::Never {
+            state.reads += 1;
+            // A read is tried twice before it waits.
+            if (state.reads / 2).is_multiple_of(UNCACHED_EVERY) {
+                return Err(EngineError::WouldBlock);
+            }
+        }
         let Some(kind) = state.read_error.filter(|_| io == Io::Read) else { return Ok(state) };
         state.refused += 1;
         let error = EngineError::read("the simulated disk can't read at the moment");

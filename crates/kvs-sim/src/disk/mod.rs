@@ -33,6 +33,7 @@ pub struct SimDisk {
     mints: Mints,
     horizon: ExpiryHorizon,
     cpu: Cpu,
+    has_slow_reads: bool,
 }
 
 /// The free space on a disk.
@@ -73,6 +74,8 @@ struct State {
     unsynced: Vec<Vec<Undo>>,
     /// The number of syncs with simulated latency.
     syncs: u64,
+    /// The number of reads that could have waited, on a disk with slow reads.
+    reads: u64,
     /// Rows that ignore writes.
     fixed: BTreeSet<Vec<u8>>,
     /// An operator's copy of the directory.
@@ -93,6 +96,10 @@ const SYNC_TIME: Duration = Duration::from_millis(2);
 const SLOW_SYNC_TIME: Duration = Duration::from_millis(500);
 const SLOW_EVERY: u64 = 8;
 
+/// On a disk with slow reads, one in this many takes [`READ_TIME`].
+const UNCACHED_EVERY: u64 = 4;
+const READ_TIME: Duration = Duration::from_millis(3);
+
 /// A key and its previous value.
 type Undo = (Vec<u8>, Option<Vec<u8>>);
 
@@ -100,7 +107,7 @@ impl SimDisk {
     /// Creates an empty disk that reports every write to `mints`.
     pub fn new(mints: Mints) -> Self {
         let (state, horizon, cpu) = Default::default();
-        Self { state, mints: mints.for_disk(), horizon, cpu }
+        Self { state, mints: mints.for_disk(), horizon, cpu, has_slow_reads: false }
     }
 
     /// Sets the clock for the expiry horizon.
@@ -111,6 +118,11 @@ impl SimDisk {
     /// Sets the CPU that is charged for reads and writes.
     pub(crate) fn with_cpu(self, cpu: Cpu) -> Self {
         Self { cpu, ..self }
+    }
+
+    /// Sets whether one read in [`UNCACHED_EVERY`] has to wait.
+    pub(crate) fn with_slow_reads(self, has_slow_reads: bool) -> Self {
+        Self { has_slow_reads, ..self }
     }
 
     /// Returns the CPU of the disk's machine.
@@ -318,6 +330,10 @@ impl Engine for SimDisk {
     fn sync(&self, wait: Wait) -> EngineResult<()> {
         self.begin(Io::Sync, wait)?.sync();
         Ok(())
+    }
+
+    fn read_time(&self) -> Option<Duration> {
+        self.has_slow_reads.then_some(READ_TIME)
     }
 
     fn hangs(&self, io: Io) -> bool {

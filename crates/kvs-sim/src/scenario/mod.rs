@@ -80,6 +80,8 @@ pub struct Scenario {
     pub skips_outgoing: bool,
     /// Whether entity logs are so short that a briefly absent node needs a snapshot.
     pub short_logs: bool,
+    /// Whether a quarter of the reads wait for the disk, so that entities are cold.
+    pub slow_reads: bool,
     /// The feature level of the ring, unless an upgrade is among the operations.
     pub level: Level,
     /// The drill that follows the final reads, if any.
@@ -169,6 +171,7 @@ impl Scenario {
             late_stores: false,
             skips_outgoing: false,
             short_logs,
+            slow_reads: false,
             level: Level::LATEST,
             drill: Drill::draw(seed, zones),
             workloads: workloads::of_seed(seed),
@@ -199,6 +202,7 @@ impl Scenario {
             late_stores: false,
             skips_outgoing: false,
             short_logs: false,
+            slow_reads: false,
             level: Level::LATEST,
             drill: None,
             workloads: Vec::new(),

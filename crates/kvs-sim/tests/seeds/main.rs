@@ -16,8 +16,9 @@ fn report(run: &Run) -> String {
     let Scenario { seed, nodes, late, .. } = run.scenario;
     let (nodes, what) = (nodes - late, violations.join("\n"));
     let (bad_disk, http) = (run.scenario.has_bad_disk(), run.scenario.has_http());
+    let slow_reads = if run.scenario.slow_reads { " --slow-reads" } else { "" };
     format!(
-        "{what}\n  to replay: cargo xtask sim --seed {seed} --nodes {nodes} --bad-disk={bad_disk} --http={http} --verbose"
+        "{what}\n  to replay: cargo xtask sim --seed {seed} --nodes {nodes} --bad-disk={bad_disk}{slow_reads} --http={http} --verbose"
     )
 }
 
@@ -69,6 +70,21 @@ fn run_correctly(seed: u64) -> Run {
     }
     run
 }
+
+fn survive_slow_reads(seed: u64) {
+    let run = run(Scenario { slow_reads: true, ..Scenario::new(seed, Some(3)) });
+    assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
+    assert!(run.counts.done >= 100, "seed {seed}: nothing was done: {:?}", run.counts);
+}
+
+#[test]
+fn clusters_are_correct_with_slow_reads() {
+    survive_slow_reads(1);
+}
+
+in_parts!(many_slow_disks_break_no_guarantee, u64, 2..=25, |seeds| {
+    seeds.into_iter().for_each(survive_slow_reads);
+});
 
 #[test]
 fn clusters_are_correct_under_faults() {
