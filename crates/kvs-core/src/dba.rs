@@ -148,8 +148,7 @@ pub trait Dba: Send + Sync + 'static {
         self.wrapped().is_some_and(Dba::has_peers)
     }
 
-    /// Returns which entities are cold, if the rows are in a local store.
-    #[doc(hidden)]
+    /// Returns which entities are cold, if the rows are in a local store. See [`Prefetch`] for an example.
     fn prefetch(&self) -> Option<&Prefetch> {
         self.wrapped()?.prefetch()
     }

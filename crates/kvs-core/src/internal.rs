@@ -3,12 +3,10 @@
 pub use crate::entity::names::{IMPORT_PREFIX, partition_names};
 pub use crate::entity::ranks::{RankedRows, SortedRanking};
 pub use crate::entity::recent_builds::RecentBuilds;
-pub use crate::entity::rows::ReadAhead;
 pub use crate::file::chunks::run_of_partition;
 pub use crate::file::command::directory_event;
 pub use crate::file::rows::file_key;
 pub use crate::file::runs::{RunRef, RunState};
-pub use crate::prefetch::Prefetch;
 pub use crate::records::{CHUNKS_PREFIX, ESSENTIAL_PARTITION, is_chunk};
 pub use crate::shards::Shards;
 

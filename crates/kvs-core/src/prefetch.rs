@@ -16,7 +16,20 @@ const CREDIT_PER_WAIT: u8 = 8;
 /// The number of counters that the entities share. A collision only causes needless prefetches, or too few.
 const COUNTERS: usize = 4_096;
 
-/// The credit of a store's entities, and the limit on concurrent prefetches.
+/// Tells which entities of a store are *cold*: their reads have recently waited for the disk, so prefetching their rows is worthwhile.
+///
+/// ```
+/// use kvs_core::{Dba, RowKind, Store};
+///
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// let rows = Store::memory().rows(RowKind::Entity);
+/// let prefetch = rows.prefetch().unwrap();
+/// assert!(!prefetch.is_cold(b"cup"));
+/// prefetch.observe(b"cup", tokio::task::yield_now()).await;
+/// assert!(prefetch.try_spend(b"cup"));
+/// let _slot = prefetch.slot().await;
+/// # });
+/// ```
 pub struct Prefetch {
     credits: Box<[AtomicU8]>,
     slots: Semaphore,

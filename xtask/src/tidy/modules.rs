@@ -339,6 +339,7 @@ pub(super) const CORE: &[Layer] = &[
         "events of all keys, for notifications and client-side caches",
         &["codec", "memory"],
     ),
+    module("prefetch", "which entities have been waiting for the disk", &[]),
     module("notify", "change notifications for watchers", &["shards", "key_events"]),
     module("rank", "the trait for rank queries", &["error", "scan", "options"]),
     module(
@@ -356,6 +357,7 @@ pub(super) const CORE: &[Layer] = &[
             "options",
             "lock",
             "notify",
+            "prefetch",
             "rank",
         ],
     ),
@@ -377,7 +379,8 @@ pub(super) const CORE: &[Layer] = &[
         "the contract, implemented over an engine",
         &[
             "shards", "batch", "limits", "memory", "error", "key", "scan", "page", "heads", "env",
-            "codec", "options", "lock", "dba", "stream", "format", "data_dir", "engine",
+            "codec", "options", "lock", "prefetch", "dba", "stream", "format", "data_dir",
+            "engine",
         ],
     ),
     module(
@@ -403,6 +406,7 @@ pub(super) const CORE: &[Layer] = &[
             "options",
             "lock",
             "notify",
+            "prefetch",
             "key_events",
             "rank",
             "dba",

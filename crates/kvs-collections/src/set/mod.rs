@@ -37,8 +37,7 @@ mod tests;
 mod write;
 
 use kvs_core::codec::Bytes;
-use kvs_core::entity::{Collection, CollectionState, Rows};
-use kvs_core::internal::ReadAhead;
+use kvs_core::entity::{Collection, CollectionState, ReadAhead, Rows};
 use kvs_core::{DbaError, Result};
 use serde::{Deserialize, Serialize};
 

@@ -43,8 +43,7 @@ mod ties;
 mod write;
 
 use kvs_core::codec::Bytes;
-use kvs_core::entity::{Collection, CollectionState, Ranking, Rows};
-use kvs_core::internal::ReadAhead;
+use kvs_core::entity::{Collection, CollectionState, Ranking, ReadAhead, Rows};
 use kvs_core::{DbaError, Result};
 use serde::{Deserialize, Serialize};
 

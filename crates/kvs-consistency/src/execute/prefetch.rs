@@ -10,9 +10,8 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, Either, select};
 use kvs_core::EntityStore;
-use kvs_core::entity::Scope;
+use kvs_core::entity::{Prefetch, Scope};
 use kvs_core::env::Env;
-use kvs_core::internal::Prefetch;
 
 use crate::registry::{Command, Failure};
 

@@ -239,8 +239,7 @@ pub trait Engine: Send + Sync + 'static {
         Duration::ZERO
     }
 
-    /// Returns the latency of a read that a simulated disk has refused with `WouldBlock`.
-    #[doc(hidden)]
+    /// Returns the latency of a read that a simulated disk has refused with `WouldBlock`. `None` for real disks.
     fn read_time(&self) -> Option<Duration> {
         None
     }

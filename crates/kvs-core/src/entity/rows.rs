@@ -155,7 +155,19 @@ impl Rows {
 
     /// Loads rows into the caches concurrently, for a command that will read them one after another. It does nothing, and doesn't
     /// consume `keys`, unless there are several and the entity has been read from disk recently.
-    #[doc(hidden)]
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{RowKind, Store, entity::Rows};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"cup");
+    /// let teams = [b"Ajax", b"Lyon"];
+    /// rows.read_ahead(teams.iter().map(|team| team.to_vec())).await;
+    /// for team in teams {
+    ///     assert_eq!(rows.row(team).await?, None);
+    /// }
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
     pub fn read_ahead(&self, keys: impl Iterator<Item = Vec<u8>>) -> ReadAhead<'_> {
         let is_worthwhile = keys.size_hint().1.is_none_or(|count| count > 1)
             && self.dba.prefetch().is_some_and(|it| it.try_spend(&self.name));

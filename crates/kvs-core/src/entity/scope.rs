@@ -71,7 +71,15 @@ impl Scope {
 
     /// Like [`dry_run`](Self::dry_run), for a caller that also discards the result. Ranks that aren't in memory are wrong or
     /// refused, because without the lock they would need long scans.
-    #[doc(hidden)]
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{Dba, Key, RowKind, Store, entity::Scope};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let scope = Scope::for_prefetch(*b"cup", Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// let _discarded = scope.get(&Key::new("cup", "final")).await;
+    /// # });
+    /// ```
     pub fn for_prefetch(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
         Self { is_prefetch: true, ..Self::dry_run(name, rows) }
     }

@@ -116,8 +116,7 @@ pub trait EntityStore: Send + Sync + 'static {
         false
     }
 
-    /// Returns which entities are cold, if the store tracks that.
-    #[doc(hidden)]
+    /// Returns which entities are cold, if the store tracks that. See [`Prefetch`] for an example.
     fn prefetch(&self) -> Option<&Prefetch> {
         None
     }

@@ -26,8 +26,7 @@ impl StoredRows {
         Self { store }
     }
 
-    /// Returns which entities of the store are cold.
-    #[doc(hidden)]
+    /// Returns which entities of the store are cold. See [`Prefetch`] for an example.
     pub fn prefetch(&self) -> &Prefetch {
         &self.store.prefetch
     }

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvs_core::entity::{Ranking, Rows};
-use kvs_core::internal::ReadAhead;
+use kvs_core::entity::{Ranking, ReadAhead, Rows};
 use kvs_core::limits::{MEMBER_LENGTH, at_most};
 use kvs_core::{Batch, Op, Result};
 

@@ -25,7 +25,13 @@ pub trait Snapshots: Send + Sync {
 
     /// Starts a linearizable query without the entity's lock, or returns `None` unless this store is the owner. Any
     /// [`view`](Self::view) that begins later has all acknowledged writes, provided that submitting the turn without writes succeeds.
-    #[doc(hidden)]
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{CallOptions, EntityStore, RowKind, Store, entity::LocalEntities};
+    /// let store: &dyn EntityStore = &LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// assert!(store.snapshots().begin_query(&Arc::from(*b"cup"), &CallOptions::default()).is_none());
+    /// ```
     fn begin_query(&self, _name: &Arc<[u8]>, _options: &CallOptions) -> Option<Turn> {
         None
     }

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs_core::entity::{CountedRows, Counts, Held, Ranks, lay_over};
-use kvs_core::internal::Prefetch;
+use kvs_core::entity::{CountedRows, Counts, Held, Prefetch, Ranks, lay_over};
 use kvs_core::limits::check_clustering;
 use kvs_core::{Batch, CallOptions, Dba, Key, Page, Result, Scan, stream};
 

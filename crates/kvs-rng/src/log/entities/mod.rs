@@ -29,8 +29,10 @@ use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use kvs_core::entity::capability::Usage;
 use kvs_core::entity::operation::Since;
-use kvs_core::entity::{Begun, Changes, Held, PendingCommits, Turn, View, capability, history};
-use kvs_core::internal::{IMPORT_JOB, IMPORT_PREFIX, PULL_JOB, Prefetch, RecentBuilds};
+use kvs_core::entity::{
+    Begun, Changes, Held, PendingCommits, Prefetch, Turn, View, capability, history,
+};
+use kvs_core::internal::{IMPORT_JOB, IMPORT_PREFIX, PULL_JOB, RecentBuilds};
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
     Batch, CallOptions, CommandId, Database, Dba, DbaError, EntityStore, Outcome, Result, Session,

@@ -6,8 +6,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs_core::entity::{CountedRows, Counts, Held, Ranks, RowKey, header, lay_over};
-use kvs_core::internal::Prefetch;
+use kvs_core::entity::{CountedRows, Counts, Held, Prefetch, Ranks, RowKey, header, lay_over};
 use kvs_core::limits::{check_clustering, check_partition};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Page, Result, Scan, stream};
 
