@@ -11,7 +11,7 @@ use kvs_consistency::{Board, EntityHandler, Executor, REGION};
 use kvs_core::engine::memory::Memory;
 use kvs_core::engine::{Engine, EngineError, EngineResult, Visit, Wait, WriteSet};
 use kvs_core::entity::LocalEntities;
-use kvs_core::env::Env;
+use kvs_core::env::{Env, spawn};
 use kvs_core::scan::Range;
 use kvs_core::{Durability, Order, RowKind, Store};
 use kvs_sharding::LocalSharding;
@@ -178,7 +178,7 @@ async fn prefetching_changes_no_score_and_no_rank() {
     let ((_disk, _kvs, board), players) = (open(false).await, players(100));
     let client = |first: usize| {
         let (board, players) = (board.clone(), players.clone());
-        tokio::spawn(async move {
+        spawn(async move {
             for player in players.iter().cycle().skip(13 * first).take(players.len()) {
                 board.add(player, 100).await.unwrap();
             }
