@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures_util::future::{BoxFuture, FutureExt};
+use futures_util::future::BoxFuture;
 use kvs_core::codec::Raw;
-use kvs_core::env::Env;
+use kvs_core::env::{Env, uncancelled};
 use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use kvs_sharding::{Call, Handled, Handler, Region};
 
@@ -83,10 +83,6 @@ fn unwrap_message<'a>(message: &'a [u8], options: &mut CallOptions) -> &'a [u8] 
     command
 }
 
-fn handled(reply: Reply) -> Handled<Raw> {
-    reply.map_or_else(Handled::Failed, Handled::Now)
-}
-
 #[async_trait]
 impl Handler for EntityHandler {
     type Message = Raw;
@@ -102,15 +98,16 @@ impl Handler for EntityHandler {
         if Command::is_lease(command) {
             return Handled::Later(self.detached(message, call));
         }
-        // The commands of a cold entity wait for the disk together. The first poll queues each for the entity's lock, in order.
-        if self.store.prefetch().is_some_and(|it| it.is_cold(&name)) {
-            let mut running = self.detached(message, call);
-            return (&mut running).now_or_never().map_or(Handled::Later(running), handled);
+        // The commands of a cold entity wait for the disk together.
+        if self.store.prefetch().is_some_and(|it| it.try_spend(&name)) {
+            return Handled::Later(Box::pin(uncancelled(self.detached(message, call))));
         }
         let (answer, submitted) =
             match start(&*self.store, name, command, &options, &self.env).await {
                 Ok(started) => started,
-                Err(failure) => return handled(failure_reply(failure)),
+                Err(failure) => {
+                    return failure_reply(failure).map_or_else(Handled::Failed, Handled::Now);
+                }
             };
         let session = options.session.take();
         let reply = move || Raw(session::reply(answer, session.as_ref()));
