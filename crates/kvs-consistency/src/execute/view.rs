@@ -1,16 +1,20 @@
 //! Runs queries without their entity's lock.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kvs_core::entity::Started;
 use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Consistency, EntityStore, Result};
+use tokio::time::timeout;
 
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply};
 
 /// The number of attempts to serve a query without a lock while writes keep changing its entity.
 const VIEWS_MAX: usize = 3;
+/// After this time, an owner's query waits for the lock instead. If the disk hangs, that wait ends at the deadline or at a failover.
+const OWNER_VIEW_MAX: Duration = Duration::from_millis(500);
 
 /// Serves a query from the local replica, if that is fresh enough for `options`. Returns `None` if the query needs the lock.
 pub(crate) async fn query_replica(
@@ -66,8 +70,8 @@ pub(super) async fn query_owner(
     let Some(turn) = turn.flatten() else { return Ok(None) };
     let mut local = options.clone();
     (local.consistency, local.session) = (Consistency::Eventual, None);
-    let Some(answer) = query_replica(store, name, query, &local, env).await? else {
-        return Ok(None);
-    };
+    let patience = OWNER_VIEW_MAX.min(options.deadline.unwrap_or(Duration::MAX) / 4);
+    let read = timeout(patience, query_replica(store, name, query, &local, env)).await;
+    let Some(answer) = read.unwrap_or(Ok(None))? else { return Ok(None) };
     Ok(Some(super::submit(store, turn, StoredReply::new(0, answer), Batch::new(), Vec::new())?))
 }

@@ -21,6 +21,7 @@ mod tail;
 mod view;
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -60,6 +61,9 @@ pub const COMMANDS_MAX: usize = 8_192;
 /// The maximum size of a bucket's uncommitted writes, in bytes.
 pub const UNCOMMITTED_BYTES_MAX: usize = 64 << 20;
 
+/// How often a command that waits for a lock checks that this node is still the owner.
+const OWNER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
 /// The [`EntityStore`] of one node in a ring, backed by the logs of its buckets.
 ///
 /// A command executes only on the bucket's owner. If the bucket has no live owner, this node takes it over. Otherwise
@@ -75,7 +79,7 @@ pub struct Entities {
 struct CommandGuard {
     bucket: Arc<BucketLog>,
     epoch: Epoch,
-    /// The last applied entry when the command got its lock.
+    /// The last applied entry when the command started to read.
     applied: u64,
     until: Instant,
     session: Option<Session>,
@@ -163,8 +167,8 @@ impl Entities {
         Ok(Instant::now() + wait.min(Duration::from_secs(24 * 3600)))
     }
 
-    /// Checks that a command may read an entity that it has locked. A load that begins later waits for the lock, or invalidates
-    /// the guard with a flush.
+    /// Checks that a command may read an entity. A load that begins later waits for the command's lock, or invalidates the guard
+    /// with a flush. A view has [its own check](Self::may_view).
     fn admit_read(&self, name: &[u8], guard: &CommandGuard) -> Result<()> {
         self.driver.layouts.admit(name, Usage::Read, guard.restore)
     }
@@ -185,6 +189,28 @@ impl Entities {
     fn try_lock(&self, name: &Arc<[u8]>, options: &CallOptions) -> Option<Held> {
         let left = options.pending.as_ref().and_then(|pending| pending.take_lock(name));
         left.or_else(|| self.driver.buckets.locks.try_lock(name))
+    }
+
+    /// Waits for an entity's lock. Gives up if this node loses the bucket, because the holder may be waiting for a hung disk.
+    async fn await_lock(
+        &self,
+        bucket: &BucketLog,
+        name: &Arc<[u8]>,
+        until: Instant,
+    ) -> Result<Held> {
+        let epoch = bucket.now().serving();
+        let mut locking = pin!(unconstrained(self.driver.buckets.locks.lock(name)));
+        loop {
+            let next_check = until.min(Instant::now() + OWNER_CHECK_INTERVAL);
+            match timeout_at(next_check, &mut locking).await {
+                Ok(lock) => return Ok(lock),
+                Err(_) if next_check == until => return Err(timed_out()),
+                Err(_) if epoch.is_some() && bucket.now().serving().is_none() => {
+                    return Err(error::lost(Outcome::NotApplied));
+                }
+                Err(_) => {}
+            }
+        }
     }
 
     /// Starts a command without waiting, if this node is the owner. Only a query through a view needs no lock.
@@ -278,9 +304,7 @@ impl EntityStore for Entities {
         consume_budget().await;
         let lock = match self.try_lock(&name, options) {
             Some(lock) => lock,
-            None => timeout_at(until, unconstrained(self.driver.buckets.locks.lock(&name)))
-                .await
-                .map_err(|_elapsed| timed_out())?,
+            None => self.await_lock(&bucket, &name, until).await?,
         };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
         self.driver.participation.clock.pass(until).await?;
@@ -490,6 +514,8 @@ impl capability::Snapshots for Entities {
 
     /// An owner serves only once it has committed an entry of its epoch, so its replica has all acknowledged writes.
     fn begin_query(&self, name: &Arc<[u8]>, options: &CallOptions) -> Option<Turn> {
+        // A sole replica serves views without a confirmation, so the query has tried one already.
+        self.driver.owned(name).filter(|(bucket, _)| !bucket.serves_alone())?;
         self.try_start(name, options, false)
     }
 
