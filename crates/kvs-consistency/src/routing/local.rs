@@ -21,7 +21,7 @@ use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 use crate::transaction::{self, OpenTransaction};
 
-/// Runs commands on a store in this process, in the caller's task. A query takes the entity's lock only if it needs a
+/// Runs commands on a store in this process, starting in the caller's task. A query takes the entity's lock only if it needs a
 /// snapshot of several rows.
 pub(crate) struct Local {
     pub(crate) store: Arc<dyn EntityStore>,
