@@ -144,6 +144,9 @@ impl Monitor {
         visit: Visit<'_>,
         scan: fn(&dyn Engine, &Range, Order, Wait, Visit<'_>) -> EngineResult<()>,
     ) -> EngineResult<()> {
+        if self.vital.scan_restored(|| range.clone(), order, visit) {
+            return Ok(());
+        }
         let mut visited = 0;
         let scanned = self.call(Io::Read, wait, |engine| {
             let visit = &mut |key: &[u8], value: &[u8]| {
@@ -188,6 +191,14 @@ impl Monitor {
     }
 }
 
+/// Turns the callback of a point read into that of a scan.
+fn first_value(found: &mut dyn FnMut(&[u8])) -> impl FnMut(&[u8], &[u8]) -> ControlFlow<()> {
+    move |_, value| {
+        found(value);
+        ControlFlow::Break(())
+    }
+}
+
 impl Engine for Monitor {
     fn name(&self) -> &'static str {
         self.name
@@ -198,6 +209,9 @@ impl Engine for Monitor {
     }
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
+        if self.vital.scan_restored(|| point(key), Order::Ascending, &mut first_value(found)) {
+            return Ok(());
+        }
         self.call(Io::Read, wait, |engine| {
             if !self.damages.lost_within(|| point(key)).is_empty() {
                 return Err(self.damages.refusal());
@@ -205,10 +219,7 @@ impl Engine for Monitor {
             match engine.get(key, wait, found) {
                 Err(error @ EngineError::Failed { .. }) => {
                     let error = self.damages.read_failed(error, &point(key), Order::Ascending);
-                    let visit = &mut |_: &[u8], value: &[u8]| {
-                        found(value);
-                        ControlFlow::Break(())
-                    };
+                    let visit = &mut first_value(found);
                     self.vital.resume_scan(error, (&point(key), Order::Ascending), 0, visit)
                 }
                 read => read,

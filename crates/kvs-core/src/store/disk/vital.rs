@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_core::future::BoxFuture;
 use parking_lot::Mutex;
@@ -133,6 +134,8 @@ pub(super) struct VitalRows {
     writing: tokio::sync::Mutex<()>,
     /// The size of the file, if it is known to be valid. The lock serializes writes to it.
     file_bytes: Mutex<Option<usize>>,
+    /// Whether the copy has replaced the engine's rows. Damage may have hidden some that it should have deleted.
+    is_restored: AtomicBool,
 }
 
 impl VitalRows {
@@ -152,18 +155,33 @@ impl VitalRows {
         }
     }
 
+    /// Reads vital rows from the copy if the engine's can't be trusted, and returns whether it did.
+    pub(super) fn scan_restored(
+        &self,
+        range: impl FnOnce() -> Range,
+        order: Order,
+        visit: Visit<'_>,
+    ) -> bool {
+        self.is_restored.load(Ordering::Acquire) && self.scan((&range(), order), 0, visit)
+    }
+
     /// Finishes a scan of vital rows that has failed after `visited` rows. Returns the `error` of any other scan.
     pub(super) fn resume_scan(
         &self,
         error: EngineError,
-        (range, order): (&Range, Order),
+        scan: (&Range, Order),
         visited: usize,
         visit: Visit<'_>,
     ) -> EngineResult<()> {
-        if matches!(error, EngineError::WouldBlock)
-            || !Spans::from_iter([range.clone()]).without(&self.spans()).is_empty()
-        {
-            return Err(error);
+        let has_failed = !matches!(error, EngineError::WouldBlock);
+        if has_failed && self.scan(scan, visited, visit) { Ok(()) } else { Err(error) }
+    }
+
+    /// Visits the rows of `range` after the first `visited`. Returns `false` unless the whole range is vital.
+    fn scan(&self, (range, order): (&Range, Order), visited: usize, visit: Visit<'_>) -> bool {
+        let is_vital = |spans| Spans::from_iter([range.clone()]).without(spans).is_empty();
+        if !self.spans.get().is_some_and(is_vital) {
+            return false;
         }
         let ((start, end), (rows, _)) = (bounds(range), &*self.rows.lock());
         let mut found = Vec::from_iter(rows.range(start..).take_while(|(key, _)| **key < end));
@@ -171,7 +189,7 @@ impl VitalRows {
             found.reverse();
         }
         let _ = found.into_iter().skip(visited).try_for_each(|(key, value)| visit(key, value));
-        Ok(())
+        true
     }
 
     /// Returns the writes that make the vital rows of `engine` equal to this copy.
@@ -275,6 +293,7 @@ impl Disk<'_> {
             vital.note(&encode_lost(&lost)?);
             let writes = self.run(OPERATION, |monitor| monitor.vital.overwrite(monitor)).await?;
             self.store.vital().raw().write(writes).await?;
+            vital.is_restored.store(true, Ordering::Release);
         }
         Ok(())
     }

@@ -156,3 +156,20 @@ async fn the_next_start_completes_a_switch_that_a_crash_has_interrupted() {
         assert_eq!((store.disk().damage().cause, path("rebuilt").exists()), (None, false));
     }
 }
+
+#[tokio::test]
+async fn a_vital_row_that_the_restored_copy_lacks_is_never_read() {
+    const UNSAVED: &[u8] = b"\x04without a copy";
+    for open in ENGINES {
+        let dir = tempfile::tempdir().unwrap();
+        let store = damaged(open, dir.path(), &[ROWS]).await;
+        // As after a crash between the writes to the engine and to the copy.
+        write(&store, UNSAVED, Some(b"unacknowledged")).await;
+        drop(store);
+
+        let store = start(open, dir.path()).await;
+        assert_eq!(store.raw().get(UNSAVED.to_vec()).await.unwrap(), None);
+        let range = (Included(UNSAVED.to_vec()), Excluded(vec![RowKind::Meta as u8 + 1]));
+        assert_eq!(store.raw().scan(range, Order::Descending, 1, 100).await.unwrap(), []);
+    }
+}
