@@ -191,15 +191,13 @@ impl Entities {
         left.or_else(|| self.driver.buckets.locks.try_lock(name))
     }
 
-    /// Waits for an entity's lock. Gives up if this node loses the bucket, because the holder may be waiting for a hung disk.
-    async fn await_lock(
-        &self,
+    /// Waits for locks. Gives up if this node loses the bucket, because their holder may be waiting for a hung disk.
+    async fn await_lock<T>(
         bucket: &BucketLog,
-        name: &Arc<[u8]>,
+        locking: impl Future<Output = T>,
         until: Instant,
-    ) -> Result<Held> {
-        let epoch = bucket.now().serving();
-        let mut locking = pin!(unconstrained(self.driver.buckets.locks.lock(name)));
+    ) -> Result<T> {
+        let (epoch, mut locking) = (bucket.now().serving(), pin!(locking));
         loop {
             let next_check = until.min(Instant::now() + OWNER_CHECK_INTERVAL);
             match timeout_at(next_check, &mut locking).await {
@@ -304,7 +302,10 @@ impl EntityStore for Entities {
         consume_budget().await;
         let lock = match self.try_lock(&name, options) {
             Some(lock) => lock,
-            None => self.await_lock(&bucket, &name, until).await?,
+            None => {
+                let locking = unconstrained(self.driver.buckets.locks.lock(&name));
+                Self::await_lock(&bucket, locking, until).await?
+            }
         };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
         self.driver.participation.clock.pass(until).await?;
@@ -416,8 +417,8 @@ impl capability::Transactions for Entities {
         let slot = CommandSlot::new(&bucket)?;
         // Locks are taken in order, so release any that the pipeline's previous command has left.
         drop(options.pending.as_ref().and_then(|pending| pending.take_lock(&name)));
-        let locked = timeout_at(until, self.driver.buckets.locks.lock_all(&names)).await;
-        let mut other_locks = locked.map_err(|_elapsed| timed_out())?;
+        let locking = self.driver.buckets.locks.lock_all(&names);
+        let mut other_locks = Self::await_lock(&bucket, locking, until).await?;
         let Some(lock) = other_locks.pop() else { return Err(timed_out()) };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
         self.driver.participation.clock.pass(until).await?;

@@ -54,19 +54,23 @@ async fn a_query_without_the_lock_needs_a_majority_but_no_lock() {
 async fn a_command_stops_waiting_for_a_lock_once_the_bucket_is_lost() {
     let (cluster, owner) = idle_cluster(3, "3,2,2").await;
     let options = CallOptions::default().deadline(Duration::from_secs(3_600));
-    let _locked = owner.entities().begin(Arc::from(*b"a"), &options).await.unwrap();
+    let store: Arc<dyn EntityStore> = owner.entities();
+    let _locked = store.begin(Arc::from(*b"a"), &options).await.unwrap();
     let fail_over = async {
         cluster.cut(cluster.replicas("a")[0]);
         // Without a majority for this query, the owner steps down.
-        let store: Arc<dyn EntityStore> = owner.entities();
         let turn = store.snapshots().begin_query(&Arc::from(*b"a"), &options).unwrap();
         store.submit(turn, Batch::new(), Vec::new()).await.unwrap_err();
     };
-    let (waited, ()) = tokio::join!(add_at(&owner, "a", &options), fail_over);
-    assert!(
-        matches!(waited, Err(DbaError::Ring { outcome: Outcome::NotApplied, .. })),
-        "{waited:?}"
-    );
+    let transactions = store.transactions();
+    let transaction = transactions.begin_all([Arc::from(*b"a")].into(), &options);
+    let (added, begun, ()) = tokio::join!(add_at(&owner, "a", &options), transaction, fail_over);
+    for waited in [added.map(drop), begun.map(drop)] {
+        assert!(
+            matches!(waited, Err(DbaError::Ring { outcome: Outcome::NotApplied, .. })),
+            "{waited:?}"
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]
