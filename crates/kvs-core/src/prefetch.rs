@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// An entity stays cold while at least one command in this many needs the disk.
+/// An entity stays cold while at least one command in this many needs the disk. A forwarded command counts twice.
 const CREDIT_PER_WAIT: u8 = 8;
 /// The number of counters that the entities share. A collision only causes needless prefetches, or too few.
 const COUNTERS: usize = 4_096;
