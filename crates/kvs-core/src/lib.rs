@@ -25,6 +25,7 @@
 //! - [`codec`]: value serialization with schema versions and migrations, and an order-preserving encoding.
 //! - [`format`](mod@format): the on-disk formats of keys and values.
 //! - [`file`](mod@file): files stored in chunks.
+//! - [`bucket`]: the mapping from partitions to the buckets of a ring.
 //! - [`session`]: monotonic reads and read-your-writes on replicas.
 //! - [`limits`], [`DbaError`]: size limits and errors.
 //! - [`memory`]: the memory budget of the process.
@@ -34,6 +35,7 @@
     doc = "- [`conformance`]: a test suite for implementations of the contract."
 )]
 
+pub mod bucket;
 pub mod codec;
 #[cfg(feature = "conformance")]
 pub mod conformance;

@@ -22,7 +22,7 @@ pub(super) const MODULES: &[Layer] = &[
     module("rare_cell", "a mutex that readers skip while it is empty", &[]),
     module("throttle", "the rate limit for background transfers", &[]),
     module("scheduling", "the delay of this node's tasks, which stretches its timeouts", &[]),
-    module("hash", "the mapping from partitions to buckets", &[]),
+    module("hash", "the mapping from partitions to buckets, from `kvs-core`", &[]),
     module("identity", "node and cluster ids, incarnations", &[]),
     module(
         "version",
@@ -312,6 +312,7 @@ pub(super) const CORE: &[Layer] = &[
     module("error", "`DbaError`, and whether a failed write may have been applied", &["limits"]),
     module("key", "partition and clustering keys", &["limits"]),
     module("database", "the numbered databases and their reserved prefix", &["limits", "error"]),
+    module("bucket", "the mapping from partitions to buckets", &["database"]),
     module("scan", "ranges, scans and resume tokens", &["limits", "error"]),
     module("page", "the rows that a scan returns", &["scan"]),
     module("page_stream", "turns pages into a stream of rows", &["error", "scan", "page"]),
