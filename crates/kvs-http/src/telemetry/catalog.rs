@@ -314,6 +314,11 @@ const METRICS: &[(&str, Kind, &str)] = &[
         "Bytes of retained log entries sent to lagging replicas in place of snapshots.",
     ),
     (
+        "kvs_entity_forwarded_total",
+        Counter,
+        "Calls that this node forwarded to another node, such as commands for their owner.",
+    ),
+    (
         "kvs_entity_handoffs_total",
         Counter,
         "Buckets that this node handed over to their preferred owners.",

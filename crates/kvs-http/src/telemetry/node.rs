@@ -218,6 +218,7 @@ fn entities(node: &Node) {
         ("kvs_entity_received_bytes_total", counts.received_bytes),
         ("kvs_entity_replayed_bytes_total", counts.replayed_bytes),
         ("kvs_entity_handoffs_total", counts.handoffs),
+        ("kvs_entity_forwarded_total", counts.forwarded),
     ] {
         counter!(name).absolute(count);
     }

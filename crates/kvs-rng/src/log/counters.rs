@@ -26,6 +26,8 @@ pub struct LogCounters {
     pub replayed_bytes: u64,
     /// Buckets that this node handed over to their preferred owners.
     pub handoffs: u64,
+    /// Calls that this node forwarded to another node, such as commands for their owner.
+    pub forwarded: u64,
 }
 
 /// The live values behind [`LogCounters`].
@@ -39,6 +41,7 @@ pub(crate) struct Counters {
     received_bytes: AtomicU64,
     replayed_bytes: AtomicU64,
     handoffs: AtomicU64,
+    forwarded: AtomicU64,
 }
 
 impl Counters {
@@ -74,6 +77,10 @@ impl Counters {
         self.handoffs.fetch_add(1, Ordering::Relaxed);
     }
 
+    pub(crate) fn forwards(&self) {
+        self.forwarded.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// Returns all counters. `calls` and `writes` come from the outbox and the writer.
     pub(crate) fn read(&self, calls: u64, writes: u64) -> LogCounters {
         LogCounters {
@@ -87,6 +94,7 @@ impl Counters {
             received_bytes: self.received_bytes.load(Ordering::Relaxed),
             replayed_bytes: self.replayed_bytes.load(Ordering::Relaxed),
             handoffs: self.handoffs.load(Ordering::Relaxed),
+            forwarded: self.forwarded.load(Ordering::Relaxed),
         }
     }
 }

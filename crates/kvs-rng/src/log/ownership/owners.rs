@@ -239,6 +239,7 @@ impl Owners for Logs {
         let request = format::encode(WHAT, &request).map_err(invalid(false))?;
         let (peers, stamps) = (&self.driver.peers, &self.driver.stamps);
         let request = stamps.attach(request);
+        self.driver.counters.forwards();
         let answer = peers.await_reply(to, peers.call_within(to, CALL, request, deadline)).await?;
         match format::decode(WHAT, stamps.receive(&answer)).map_err(invalid(true))? {
             Reply::Done(Bytes(body)) => Ok(body),
