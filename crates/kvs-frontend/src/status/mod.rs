@@ -1,6 +1,7 @@
 //! What a node reports about itself and its cluster.
 //!
-//! - `Node`: the status of the local node, which `Startup` and `Member` implement. `ring_status` and `ring_plan`: reports that both ports return.
+//! - `Node`: the status of the local node, which `Startup` and `Member` implement. `ring_status`, `ring_plan` and `owned_buckets`:
+//!   reports that both ports return.
 //! - `disk`: the damage, stalls and scrubs of the members.
 //! - `backups`: the state of scheduled backups. `shipping`: the status of a continuous backup and of a standby.
 //! - `diagnostics`: the slow log, the hottest and biggest keys, and the load of all nodes. `usage`: memory and CPU time.
@@ -18,6 +19,8 @@ pub mod jobs;
 mod member;
 #[cfg(feature = "server")]
 mod node;
+#[cfg(feature = "server")]
+pub mod owned_buckets;
 pub mod printable;
 #[cfg(feature = "server")]
 pub mod ring_plan;

@@ -6,6 +6,7 @@ use axum::extract::State;
 use kvs::Kvs;
 use kvs::cluster::{Change, Layout, Node, ProposeError, Quorum};
 use kvs_frontend::status::disk::ScrubReport;
+use kvs_frontend::status::owned_buckets::OwnedBuckets;
 use kvs_frontend::status::ring_plan::RingPlan;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -19,6 +20,11 @@ use crate::route::{Needs, Parameter, Route};
 /// Returns this node's view of the ring.
 async fn status(State(app): State<App>) -> ApiResult<Json<Shaped<RingView>>> {
     Ok(Json(app.node.ring().await.into()))
+}
+
+/// Returns the keys that clients should send to this node.
+async fn owned(Store(kvs): Store) -> ApiResult<Json<OwnedBuckets>> {
+    Ok(Json(OwnedBuckets::of(kvs.node(), kvs.selected_database()).await))
 }
 
 /// Reports how much data a join, a leave, a change of weight or zone, or a quorum change would move.
@@ -206,6 +212,8 @@ pub(crate) fn routes() -> Vec<Route> {
         ])
         .example_url("/v1/ring/plan?leave=n3")
         .example_response(200, r#"{"moving":683,"buckets":1024,"copies":683,"bytes":71303168,"members":[{"name":"n1","id":"550e8400-e29b-41d4-a716-446655440000","buckets":683,"then":1024,"gets":341}]}"#),
+        Route::get("/v1/ring/owned", "get_owned_buckets", "Returns the buckets and databases that this node owns, for clients that route", owned)
+            .needs(Needs::Login),
         Route::get("/v1/ring", "get_ring", "Returns this node's view of the ring and its members", status)
             .needs(Needs::Login),
     ]

@@ -20,6 +20,7 @@ const FOR_EVERY_USER: &[&str] = &[
     "/v1/names",
     "/v1/nodes",
     "/v1/ring",
+    "/v1/ring/owned",
     "/v1/top/big",
     "/v1/top/hot",
     "/v1/whoami",

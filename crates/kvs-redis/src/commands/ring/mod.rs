@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use kvs::cluster::{Change, Layout, Node, NodeId, ProposeError, Quorum};
 use kvs_frontend::status::disk::ScrubReport;
+use kvs_frontend::status::owned_buckets::OwnedBuckets;
 use kvs_frontend::status::ring_plan::RingPlan;
 use serde_json::json;
 
@@ -242,6 +243,13 @@ async fn status(call: &mut Call, _: Request) -> CommandResult {
     Ok(())
 }
 
+/// `RING.OWNED`: the same JSON as `GET /v1/ring/owned` on the HTTP port.
+async fn owned(call: &mut Call, _: Request) -> CommandResult {
+    let owned = OwnedBuckets::of(call.server.kvs.node(), call.user.home()).await;
+    call.reply.bulk(json!(owned).to_string());
+    Ok(())
+}
+
 /// Audits the steps of a backup, except for its heartbeats.
 fn audit_backup(request: &Request) -> Audit {
     match request.get(1) {
@@ -277,6 +285,8 @@ pub(crate) const COMMANDS: Group = Group {
             &[Admin, NoScript, NoMulti], &[], run!(compact)),
         Command::new("RING.LEAVE", 2, "node", "Decommissions a node once its data has moved to the others.",
             &[Admin, NoScript, NoMulti], &[], run!(leave)),
+        Command::new("RING.OWNED", 1, "", "Returns the buckets and databases that this node owns, as JSON.",
+            &[Loading, Stale, NoMulti, ReturnsText], &[], run!(owned)).needs(Needs::Login),
         Command::new("RING.PLACE", -2, "node [WEIGHT n] [ZONE zone]",
             "Changes a node's weight or zone, and starts a rebalance.",
             &[Admin, NoScript, NoMulti], &[], run!(place)),

@@ -155,6 +155,23 @@ impl Regions {
     }
 }
 
+impl Logs {
+    /// Returns the buckets for whose names in database 0 [`Owners::owner`] gives [`Owner::Here`], in ascending order.
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// # use kvs_rng::node::{Node, NodeConfig};
+    /// # let config = NodeConfig::new("ada", "127.0.0.1:0".parse()?);
+    /// let node = Node::start(&kvs_core::Store::memory(), config).await?;
+    /// println!("{} buckets", node.logs().owned_buckets().len());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn owned_buckets(&self) -> Vec<Bucket> {
+        let buckets = self.driver.layouts.current().into_iter().flat_map(|it| it.buckets());
+        buckets.filter(|it| self.driver.likely_owner(*it) == Some(self.driver.id)).collect()
+    }
+}
+
 #[async_trait]
 impl Owners for Logs {
     fn owner(&self, name: &[u8]) -> Owner {
