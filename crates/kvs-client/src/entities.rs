@@ -166,7 +166,7 @@ impl Entities for RemoteEntities {
                 _ => Ok(answer),
             }
         };
-        self.servers.retry_with_slot(holds_locks, options, policy, attempt).await
+        self.servers.retry_with_slot(holds_locks, Some(name), options, policy, attempt).await
     }
 }
 

@@ -9,6 +9,8 @@
 //! is applied once. Ids use the servers' time, so the local clock may be wrong. A record write that may have been
 //! applied is not retried, and fails with an unknown outcome.
 //!
+//! A busy pool sends each entity command to the server that owns the entity, if it has that server's address.
+//!
 //! A pool refuses to use a ring below feature level 3, with [`ClientError::LevelTooLow`]. A plain [`Connection`] doesn't
 //! check the level, so it can inspect and upgrade such a ring.
 //!
@@ -29,6 +31,7 @@ mod level;
 mod link;
 mod records;
 mod restore;
+mod routing;
 mod servers;
 mod snapshot;
 mod subscription;

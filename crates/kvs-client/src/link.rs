@@ -68,11 +68,15 @@ impl Link {
             }
             self.move_on();
         }
-        let index = self.index.checked_rem(self.addresses.len()).unwrap_or_default();
-        let address = self.addresses.get(index).ok_or(ClientError::Nowhere)?;
+        let address = self.addresses.get(self.server()).ok_or(ClientError::Nowhere)?;
         let connection =
             Connection::open(address, self.password.as_deref(), self.reply_timeout).await?;
         Ok(self.connection.insert(connection).clone())
+    }
+
+    /// Returns the index of the current server.
+    pub(crate) fn server(&self) -> usize {
+        self.index.checked_rem(self.addresses.len()).unwrap_or_default()
     }
 
     pub(crate) fn is_open(&self) -> bool {

@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 use crate::clock::ServerClock;
 use crate::error::Refusal;
 use crate::link::REPLY_TIMEOUT;
+use crate::routing::{Route, Routing};
 use crate::{Address, ClientError, Connection, Link};
 
 /// The maximum number of concurrent requests, each on its own connection. Open transactions have a separate limit of
@@ -45,6 +46,7 @@ pub struct Servers {
     lock_holders: Semaphore,
     /// The links that are not in use.
     idle: Mutex<Vec<Link>>,
+    routing: Option<Arc<Routing>>,
     links_created: AtomicUsize,
     /// Whether a server has confirmed the ring's feature level.
     is_level_checked: AtomicBool,
@@ -68,6 +70,7 @@ impl Servers {
     pub fn new(addresses: Vec<Address>, password: Option<String>, env: Env) -> Self {
         let clock = Arc::new(ServerClock::new(env.clock));
         Self {
+            routing: Routing::new(&addresses, password.clone(), REPLY_TIMEOUT),
             addresses,
             password,
             reply_timeout: None,
@@ -101,8 +104,25 @@ impl Servers {
     #[must_use]
     pub fn answering_within(&self, reply_timeout: Duration) -> Self {
         let (addresses, password) = (self.addresses.clone(), self.password.clone());
-        let reply_timeout = Some(reply_timeout);
-        Self { reply_timeout, ..Self::new(addresses, password, self.env.clone()) }
+        let routing = Routing::new(&addresses, password.clone(), reply_timeout);
+        Self {
+            reply_timeout: Some(reply_timeout),
+            routing: routing.filter(|_| self.routing.is_some()),
+            ..Self::new(addresses, password, self.env.clone())
+        }
+    }
+
+    /// Sends commands to any server, instead of the owner of their entity.
+    ///
+    /// ```
+    /// # use kvs_client::Servers;
+    /// let addresses = vec!["10.0.0.1:6380".parse()?, "10.0.0.2:6380".parse()?];
+    /// let servers = Servers::new(addresses, None, kvs_core::env::Env::system()).without_routing();
+    /// # Ok::<(), kvs_client::AddressError>(())
+    /// ```
+    #[must_use]
+    pub fn without_routing(self) -> Self {
+        Self { routing: None, ..self }
     }
 
     /// Sends an encoded request to the full-text index `name`, and returns the encoded reply.
@@ -322,13 +342,15 @@ impl Servers {
     where
         F: Future<Output = Result<T, AttemptError>>,
     {
-        self.retry_with_slot(false, options, policy, attempt).await
+        self.retry_with_slot(false, None, options, policy, attempt).await
     }
 
-    /// Like [`retry`](Self::retry), but a step of a transaction that `holds_locks` waits for a slot in a separate pool.
+    /// Like [`retry`](Self::retry), but a step of a transaction that `holds_locks` waits for a slot in a separate pool. The first
+    /// attempt goes to the owner of `entity`, if that is known.
     pub(crate) async fn retry_with_slot<T, F>(
         &self,
         holds_locks: bool,
+        entity: Option<&[u8]>,
         options: &CallOptions,
         policy: RetryPolicy,
         attempt: impl Fn(Connection) -> F,
@@ -342,7 +364,8 @@ impl Servers {
             return Err(DbaError::Deadline { operation: "request" });
         };
         let mut link = self.link();
-        let reply = self.try_all(&mut link, start, limit, policy, attempt).await;
+        let route = self.routing.as_ref().and_then(|it| it.route(entity?, link.server()));
+        let reply = self.try_all(route, &mut link, start, limit, policy, attempt).await;
         self.idle.lock().push(link);
         reply
     }
@@ -369,6 +392,7 @@ impl Servers {
 
     async fn try_all<T, F>(
         &self,
+        mut route: Option<Route>,
         link: &mut Link,
         start: Instant,
         limit: Duration,
@@ -384,10 +408,19 @@ impl Servers {
         let mut outcome = Outcome::NotApplied;
         loop {
             let sent_at = Instant::now();
-            let reply = match self.connection(link, policy).await {
+            let used = route.as_mut().map_or(&mut *link, |route| &mut route.link);
+            let reply = match self.connection(used, policy).await {
                 Ok(connection) => attempt(connection.scale_timeout(timeout_factor)).await,
                 Err(error) => Err(error.into()),
             };
+            let has_failed = reply.as_ref().is_err_and(|it| it.is_retryable) || !used.is_open();
+            match self.routing.as_ref().zip(route.take()) {
+                Some((routing, route)) if has_failed => routing.forget(&route),
+                Some((routing, route)) => routing.release(route),
+                // The link's next user also starts at another server.
+                None if has_failed => link.move_on(),
+                None => {}
+            }
             let AttemptError { reason, outcome: last_outcome, is_retryable, is_standby } =
                 match reply {
                     Ok(reply) => return Ok(reply),
@@ -401,10 +434,6 @@ impl Servers {
             }
             if is_standby && outcome == Outcome::NotApplied {
                 return Err(DbaError::Standby);
-            }
-            // The link's next user also starts at another server.
-            if is_retryable || !link.is_open() {
-                link.move_on();
             }
             let may_repeat = policy != RetryPolicy::NotIdempotent || outcome == Outcome::NotApplied;
             if !is_retryable || !may_repeat || !backoff.wait_within(start, limit).await {

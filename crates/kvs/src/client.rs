@@ -9,7 +9,7 @@
 //! # Ok(()) }
 //! ```
 //!
-//! List several nodes, so that the client can fail over. A request is retried for 30 seconds or until its deadline, and
+//! List several nodes, so that the client can fail over, and send each command to its owner. A request is retried for 30 seconds or until its deadline, and
 //! the last attempt may take a few seconds more. A retried write to an entity, such as a feed, is applied only once. A
 //! record write that may have been applied is not retried; its error reports an unknown outcome.
 

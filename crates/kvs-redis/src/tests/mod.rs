@@ -40,6 +40,7 @@ mod pubsub;
 mod remote;
 mod remote_transactions;
 mod replay;
+mod routing;
 mod scripts;
 #[cfg(feature = "search")]
 mod search;

@@ -92,6 +92,6 @@ impl ConnectArgs {
 
     /// Returns the servers without connecting to them.
     pub(crate) fn servers(&self) -> Result<Servers> {
-        Ok(Servers::new(self.addresses()?, self.password()?, Env::system()))
+        Ok(Servers::new(self.addresses()?, self.password()?, Env::system()).without_routing())
     }
 }
