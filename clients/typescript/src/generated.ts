@@ -771,6 +771,11 @@ export interface components {
                 };
                 response: components["schemas"]["CohortView"];
             };
+            get_owned_buckets: {
+                json: null;
+                query: Record<string, never>;
+                response: components["schemas"]["OwnedBuckets"];
+            };
             get_register: {
                 json: null;
                 query: Record<string, never>;
@@ -1116,6 +1121,32 @@ export interface components {
                 query: Record<string, never>;
                 response: null;
             };
+        };
+        /** @description The keys that one node owns. This is only a hint, because any node serves any key. */
+        OwnedBuckets: {
+            /**
+             * Format: int32
+             * @description The number of buckets, which divide the hashes into equal ranges. It is 0 without a ring.
+             */
+            buckets: number;
+            /** @description The id of the node's cluster. It is empty without a ring. */
+            cluster: string;
+            /** @description The other databases that this node owns. */
+            databases: number[];
+            /**
+             * Format: int32
+             * @description How many high bits of a name's XXH3-64 hash select its bucket.
+             */
+            hash_length: number;
+            /** @description Whether only the hash tag is hashed, if a name has one. */
+            hash_tags: boolean;
+            /**
+             * Format: int32
+             * @description The database that the user's database 0 stands for.
+             */
+            home: number;
+            /** @description The buckets whose keys of database 0 this node owns, in ascending order. */
+            owned: number[];
         };
         /** @description A feed, and an entry for it. */
         PutEntryStep: {
@@ -1492,6 +1523,7 @@ export const routes = {
     put_record: {"method":"PUT","path":"/v1/records/{key}","isWrite":true,"isCacheable":false,"takesToken":false},
     get_register: {"method":"GET","path":"/v1/registers/{register}","isWrite":false,"isCacheable":true,"takesToken":true},
     put_register: {"method":"PUT","path":"/v1/registers/{register}","isWrite":true,"isCacheable":false,"takesToken":false},
+    get_owned_buckets: {"method":"GET","path":"/v1/ring/owned","isWrite":false,"isCacheable":false,"takesToken":false},
     list_set_members: {"method":"GET","path":"/v1/sets/{set}","isWrite":false,"isCacheable":true,"takesToken":true},
     submit_many: {"method":"POST","path":"/v1/submit-many","isWrite":true,"isCacheable":false,"takesToken":false},
     get_table: {"method":"GET","path":"/v1/tables/{table}","isWrite":false,"isCacheable":true,"takesToken":true},

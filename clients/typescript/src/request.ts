@@ -21,6 +21,8 @@ export interface Arguments<Id extends OperationId> {
   headers?: Record<string, string | undefined>;
   /** Marks a request that only reads, although its route can write. */
   isRead?: boolean;
+  /** The key whose owner should get the request, if the path doesn't name it. */
+  key?: string | undefined;
 }
 
 export interface Request {
@@ -31,7 +33,11 @@ export interface Request {
   body: Blob | null;
   /** Present in every write, and in no read. */
   idempotencyKey: string | undefined;
+  /** The key whose owner should get the request. */
+  key: string | undefined;
 }
+
+const KEYED_PATH = /^\/v1\/(boards|feeds|hashes|names|registers|sets|tables|timelines)\//;
 
 export function buildRequest<Id extends OperationId>(
   id: Id,
@@ -56,7 +62,9 @@ export function buildRequest<Id extends OperationId>(
   } catch (error) {
     throw invalid(messageOf(error));
   }
-  return { method, path, query, headers, body: body(args), idempotencyKey };
+  // Every node has a cache, which takes load off the owner.
+  const key = KEYED_PATH.test(template) && !max_age ? String(args.path?.[0]) : args.key;
+  return { method, path, query, headers, body: body(args), idempotencyKey, key };
 }
 
 /** Encodes a query. An array repeats its parameter. */

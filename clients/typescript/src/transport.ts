@@ -1,10 +1,11 @@
-// Failover and retries.
+// Chooses the node for each attempt, and retries.
 
 import { Attempt, Redirect, Refusal } from "./attempt.js";
 import { Credentials } from "./credentials.js";
 import { classOf, invalid, KvsError } from "./error.js";
 import { routes } from "./generated.js";
 import { type Arguments, buildRequest, type OperationId, type Options, type Reply, type Request } from "./request.js";
+import { Routing } from "./routing.js";
 import type { KvsOptions } from "./types.js";
 
 const TIMEOUT_MS = 30_000;
@@ -13,11 +14,13 @@ const ATTEMPT_TIMEOUT_MS = 5_000;
 const CLAIM_MS = 60_000;
 const UPLOAD_MS_PER_BYTE = 4_000 / 2 ** 20;
 const PAUSE_MS_MAX = 2_000;
+const HINT_TIMEOUT_MS = 2_000;
 
 export class Transport {
   readonly credentials: Credentials;
   readonly #options: KvsOptions;
   readonly #nodes: string[];
+  readonly #routing: Routing | undefined;
   #current: number;
 
   constructor(options: KvsOptions) {
@@ -29,6 +32,8 @@ export class Transport {
     this.#options = { ...options };
     this.#nodes = options.nodes.map(baseUrl);
     this.#current = Math.floor(Math.random() * this.#nodes.length);
+    if ((options.routing ?? true) && this.#nodes.length > 1 && !this.credentials.isToken)
+      this.#routing = new Routing(this.#nodes, (node) => this.#fetchHint(node));
   }
 
   get nodeCount(): number {
@@ -84,9 +89,11 @@ export class Transport {
     const leftMs = (): number =>
       Math.max(0, start + (timeoutMs ?? TIMEOUT_MS + uploadMs + claimMs) - performance.now());
     const rounds = (attempts: number): number => Math.floor(attempts / this.#nodes.length);
+    let owner = request.key ? this.#routing?.owner(request.key, this.#options.db, this.#node) : undefined;
 
     for (let failures = 1; !signal?.aborted; failures++) {
-      const node = this.#nodes[this.#current] as string;
+      const node = owner ?? this.#node;
+      owner = undefined;
       const attempt = new Attempt(node, () => Math.min(attemptMs * 2 ** rounds(timeouts), leftMs()), signal);
       let isAccepted = false;
       try {
@@ -123,9 +130,21 @@ export class Transport {
     );
   }
 
-  /** Moves to the next node, unless a concurrent call has already left `node`. */
-  avoid(node: string | undefined = this.#nodes[this.#current]): void {
-    if (this.#nodes[this.#current] === node) this.#current = (this.#current + 1) % this.#nodes.length;
+  /** Stops routing to `node`. If that is the current node, moves to the next one. */
+  avoid(node: string = this.#node): void {
+    this.#routing?.forget(node);
+    if (this.#node === node) this.#current = (this.#current + 1) % this.#nodes.length;
+  }
+
+  /** The node for calls without a known owner. */
+  get #node(): string {
+    return this.#nodes[this.#current] as string;
+  }
+
+  async #fetchHint(node: string): Promise<Reply<"get_owned_buckets">> {
+    const attempt = new Attempt(node, () => HINT_TIMEOUT_MS, undefined);
+    const response = await this.#fetch(attempt, buildRequest("get_owned_buckets", {}, {}));
+    return (await attempt.json(response)) as Reply<"get_owned_buckets">;
   }
 
   async #fetch(attempt: Attempt, request: Request): Promise<Response> {

@@ -15,6 +15,8 @@ export type With<T, Fields> = Omit<T, keyof Fields> & Fields;
 export interface KvsOptions {
   /** The HTTP addresses of the nodes, as URLs or `host:port`. The client starts at a random one, and stays until it fails. */
   nodes: readonly string[];
+  /** Whether a busy client sends each call to the node that owns its key, if that is in `nodes`. The default is true. */
+  routing?: boolean | undefined;
   user?: string | undefined;
   password?: string | undefined;
   /** A read token, or a function that fetches one. The function is called again when the token expires. */

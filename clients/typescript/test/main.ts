@@ -8,6 +8,7 @@ import "./transactions.js";
 import "./recipes.js";
 import "./live.js";
 import "./sharing.js";
+import "./routing.js";
 import "./failures.js";
 import "./uploads.js";
 import "./browser.js";
