@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 import httpx
 
+from ._routing import Routing
 from ._wire import NoRouteError, network_error
 from .errors import ConflictError, InvalidError, KvsError, NotFoundError
 
@@ -17,19 +18,23 @@ TAKEOVER = 60.0
 
 @dataclass
 class Nodes:
-    """The nodes of a client. Calls start at the `preferred` one, until it fails."""
+    """The nodes of a client. A call without a known owner starts at the `preferred` one, until that fails."""
 
     urls: list[str]
     retry_for: float
     preferred: int = 0
+    routing: Routing | None = None
 
 
 class Retry:
     """The attempts of one call. Only a write has a `key`."""
 
-    def __init__(self, nodes: Nodes, key: str | None = None, *, repeatable: bool = False) -> None:
+    def __init__(
+        self, nodes: Nodes, key: str | None = None, *, repeatable: bool = False, owner: int | None = None
+    ) -> None:
         self._nodes, self._key, self._repeatable = nodes, key, repeatable
-        self._index = nodes.preferred
+        self._index = nodes.preferred if owner is None else owner
+        self._is_routed = self._index != nodes.preferred
         self._failures = 0
         self._failing_since = self._extension = 0.0
         self._maybe_applied = False
@@ -59,6 +64,12 @@ class Retry:
         if not error.retryable:
             raise error
 
+        if self._nodes.routing:
+            self._nodes.routing.forget(self._index)
+        if self._is_routed:
+            # The preferred node hasn't failed, so the usual round starts there.
+            self._index, self._is_routed = self._nodes.preferred, False
+            return 0
         count = len(self._nodes.urls)
         self.skip_node()
         if self._failures == 0:

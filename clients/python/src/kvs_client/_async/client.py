@@ -9,6 +9,7 @@ import httpx
 from .. import types
 from .._records import R
 from .._retry import Nodes
+from .._routing import Routing
 from .._runtime import AsyncTokenSource
 from .._wire import names, node_url, portable, segment
 from ..errors import InvalidError
@@ -24,14 +25,15 @@ from .tables import AsyncTable
 from .transactor import AsyncTransactor
 from .transport import AsyncTransport
 
-LIMITS = httpx.Limits(max_connections=1000, max_keepalive_connections=32)
+CONNECTIONS_MAX = 1000
+IDLE_CONNECTIONS_PER_NODE = 32
 
 
 class AsyncKvs(AsyncTransactor):
     """A client of a cluster. Create one and share it: calls may run concurrently.
 
     Args:
-        nodes: The HTTP addresses, as `host:port` or URLs. Calls use one node until it fails.
+        nodes: The HTTP addresses, as `host:port` or URLs. Calls start at the first, until it fails.
         user: The user that `password` belongs to, if the cluster has users.
         password: The password of the user or of the nodes. The line break at the end of a file is ignored.
         token: A read token in place of a password, or a function that returns one for each request.
@@ -40,6 +42,7 @@ class AsyncKvs(AsyncTransactor):
         retry_for: The seconds for which a call retries after its first failure. Each node is tried at
             least once. Keep it well below the nodes' `--id-window`.
         verify: The TLS context for `https` nodes, for example with a private CA.
+        routing: Whether a busy client sends each call to the node that owns its key, if that is in `nodes`.
     """
 
     def __init__(
@@ -53,6 +56,7 @@ class AsyncKvs(AsyncTransactor):
         timeout: float = 10,
         retry_for: float = 30,
         verify: ssl.SSLContext | None = None,
+        routing: bool = True,
     ) -> None:
         urls = [node_url(node) for node in names(nodes)]
         if not urls:
@@ -62,8 +66,11 @@ class AsyncKvs(AsyncTransactor):
         auth = (user, (password or "").rstrip("\r\n")) if user or password else None
         if auth and token:
             raise InvalidError("give either a password or a token")
-        http = httpx.AsyncClient(auth=auth, timeout=timeout, limits=LIMITS, verify=verify or True)
-        self._transport = AsyncTransport(http, Nodes(urls, retry_for), db, token)
+        owners = Routing(len(urls)) if routing and len(urls) > 1 and not token else None
+        idle = IDLE_CONNECTIONS_PER_NODE * (len(urls) if owners else 1)
+        limits = httpx.Limits(max_connections=CONNECTIONS_MAX, max_keepalive_connections=idle)
+        http = httpx.AsyncClient(auth=auth, timeout=timeout, limits=limits, verify=verify or True)
+        self._transport = AsyncTransport(http, Nodes(urls, retry_for, routing=owners), db, token)
         self._key_fields = AsyncKeyFields(self._transport)
 
     def board(self, name: str) -> AsyncBoard:

@@ -31,9 +31,10 @@ async def run_steps(transport: AsyncTransport, steps: Sequence[Step[T]], key: st
             raise
 
     body = {"steps": [{step.operation: step.arguments} for step in steps]}
+    name = steps[0].arguments.get("key") if steps else None
     if all(step.operation in ("get", "check") for step in steps):
-        return results(await transport.get(dict[str, Any], PATH, json=body))
-    return await transport.write(list[T], "POST", PATH, key, json=body, parse=committed)
+        return results(await transport.get(dict[str, Any], PATH, json=body, name=name))
+    return await transport.write(list[T], "POST", PATH, key, json=body, parse=committed, name=name)
 
 
 async def run_step(transport: AsyncTransport, step: Step[T], key: str | None = None) -> T:

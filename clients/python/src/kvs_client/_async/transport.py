@@ -9,6 +9,7 @@ import httpx
 
 from .._events import Event, Parser
 from .._retry import Nodes, Retry
+from .._routing import path_key
 from .._runtime import AsyncTokenSource, AsyncWorker
 from .._wire import (
     NoItemError,
@@ -21,6 +22,7 @@ from .._wire import (
     to_json,
 )
 from ..errors import AuthError, InvalidError, KvsError, UnavailableError
+from .hints import AsyncHints
 from .streams import AsyncStreams
 
 T = TypeVar("T")
@@ -59,6 +61,7 @@ class AsyncTransport:
         self, http: httpx.AsyncClient, nodes: Nodes, db: int, token: str | AsyncTokenSource | None
     ) -> None:
         self._http, self._nodes, self._db, self._token = http, nodes, db, token
+        self._hints = AsyncHints(http, nodes)
         self.views: set[Closable] = set()
         self.streams = AsyncStreams(self._connection, nodes, (http.timeout.read or 0) + nodes.retry_for)
 
@@ -72,12 +75,22 @@ class AsyncTransport:
         self.streams.close_inboxes()
         for view in list(self.views):
             await view.aclose()
+        await self._hints.aclose()
         await self._http.aclose()
 
-    async def get(self, reply: type[T], path: str, query: Query = NO_QUERY, *, json: object = None) -> T:
+    async def get(
+        self,
+        reply: type[T],
+        path: str,
+        query: Query = NO_QUERY,
+        *,
+        json: object = None,
+        name: str | None = None,
+    ) -> T:
         """Reads. Arguments that are too long for a URL go into `json`."""
         method, body = ("GET", None) if json is None else ("POST", to_json(json))
-        return cast(T, await self._call(Retry(self._nodes), method, path, query, {}, body, decode))
+        retry = Retry(self._nodes, owner=self._owner(path, name))
+        return cast(T, await self._call(retry, method, path, query, {}, body, decode))
 
     async def find(self, reply: type[T], path: str, query: Query = NO_QUERY) -> T | None:
         """Reads an item that may be missing."""
@@ -88,8 +101,9 @@ class AsyncTransport:
 
     async def find_text(self, path: str) -> str | None:
         """Like `find`, for a response that is text. Bytes that are not UTF-8 become U+FFFD."""
+        retry = Retry(self._nodes, owner=self._owner(path))
         try:
-            return str(await self._call(Retry(self._nodes), "GET", path, {}, {}, None, lambda it: it.text))
+            return str(await self._call(retry, "GET", path, {}, {}, None, lambda it: it.text))
         except NoItemError:
             return None
 
@@ -120,6 +134,7 @@ class AsyncTransport:
         headers: dict[str, str] | None = None,
         parse: Callable[[httpx.Response], Any] = decode,
         extra_time: float = 0,
+        name: str | None = None,
     ) -> T:
         """Writes, with the same idempotency key in each attempt. `extra_time` extends the timeout."""
         key = uuid.uuid4().hex if key is None else key
@@ -127,7 +142,8 @@ class AsyncTransport:
         if json is not None:
             content, headers["Content-Type"] = to_json(json), "application/json"
         body = content if isinstance(content, bytes) else AsyncUpload(content)
-        retry = Retry(self._nodes, key, repeatable=method != "POST" or path == "/erase-all")
+        repeatable = method != "POST" or path == "/erase-all"
+        retry = Retry(self._nodes, key, repeatable=repeatable, owner=self._owner(path, name))
         return cast(T, await self._call(retry, method, path, query, headers, body, parse, extra_time))
 
     async def delete(self, path: str, key: str | None, query: Query = NO_QUERY) -> bool:
@@ -169,6 +185,11 @@ class AsyncTransport:
                             yield event
             except (KvsError, httpx.RequestError) as error:
                 await AsyncWorker.sleep(retry.failed(error))
+
+    def _owner(self, path: str, name: str | None = None) -> int | None:
+        """Returns the node that owns the key in `path`, or the key `name` if that is given."""
+        name = name or path_key(path)
+        return self._hints.owner(name, self._db) if name else None
 
     async def _connection(
         self, node: str, query: Query, after: str | None, views: list[str] | None

@@ -32,9 +32,10 @@ def run_steps(transport: Transport, steps: Sequence[Step[T]], key: str | None = 
             raise
 
     body = {"steps": [{step.operation: step.arguments} for step in steps]}
+    name = steps[0].arguments.get("key") if steps else None
     if all(step.operation in ("get", "check") for step in steps):
-        return results(transport.get(dict[str, Any], PATH, json=body))
-    return transport.write(list[T], "POST", PATH, key, json=body, parse=committed)
+        return results(transport.get(dict[str, Any], PATH, json=body, name=name))
+    return transport.write(list[T], "POST", PATH, key, json=body, parse=committed, name=name)
 
 
 def run_step(transport: Transport, step: Step[T], key: str | None = None) -> T:

@@ -10,6 +10,7 @@ import httpx
 
 from .._events import Event, Parser
 from .._retry import Nodes, Retry
+from .._routing import path_key
 from .._runtime import TokenSource, Worker
 from .._wire import (
     NoItemError,
@@ -22,6 +23,7 @@ from .._wire import (
     to_json,
 )
 from ..errors import AuthError, InvalidError, KvsError, UnavailableError
+from .hints import Hints
 from .streams import Streams
 
 T = TypeVar("T")
@@ -58,6 +60,7 @@ class Transport:
 
     def __init__(self, http: httpx.Client, nodes: Nodes, db: int, token: str | TokenSource | None) -> None:
         self._http, self._nodes, self._db, self._token = http, nodes, db, token
+        self._hints = Hints(http, nodes)
         self.views: set[Closable] = set()
         self.streams = Streams(self._connection, nodes, (http.timeout.read or 0) + nodes.retry_for)
 
@@ -71,12 +74,22 @@ class Transport:
         self.streams.close_inboxes()
         for view in list(self.views):
             view.close()
+        self._hints.close()
         self._http.close()
 
-    def get(self, reply: type[T], path: str, query: Query = NO_QUERY, *, json: object = None) -> T:
+    def get(
+        self,
+        reply: type[T],
+        path: str,
+        query: Query = NO_QUERY,
+        *,
+        json: object = None,
+        name: str | None = None,
+    ) -> T:
         """Reads. Arguments that are too long for a URL go into `json`."""
         method, body = ("GET", None) if json is None else ("POST", to_json(json))
-        return cast(T, self._call(Retry(self._nodes), method, path, query, {}, body, decode))
+        retry = Retry(self._nodes, owner=self._owner(path, name))
+        return cast(T, self._call(retry, method, path, query, {}, body, decode))
 
     def find(self, reply: type[T], path: str, query: Query = NO_QUERY) -> T | None:
         """Reads an item that may be missing."""
@@ -87,8 +100,9 @@ class Transport:
 
     def find_text(self, path: str) -> str | None:
         """Like `find`, for a response that is text. Bytes that are not UTF-8 become U+FFFD."""
+        retry = Retry(self._nodes, owner=self._owner(path))
         try:
-            return str(self._call(Retry(self._nodes), "GET", path, {}, {}, None, lambda it: it.text))
+            return str(self._call(retry, "GET", path, {}, {}, None, lambda it: it.text))
         except NoItemError:
             return None
 
@@ -119,6 +133,7 @@ class Transport:
         headers: dict[str, str] | None = None,
         parse: Callable[[httpx.Response], Any] = decode,
         extra_time: float = 0,
+        name: str | None = None,
     ) -> T:
         """Writes, with the same idempotency key in each attempt. `extra_time` extends the timeout."""
         key = uuid.uuid4().hex if key is None else key
@@ -126,7 +141,8 @@ class Transport:
         if json is not None:
             content, headers["Content-Type"] = to_json(json), "application/json"
         body = content if isinstance(content, bytes) else Upload(content)
-        retry = Retry(self._nodes, key, repeatable=method != "POST" or path == "/erase-all")
+        repeatable = method != "POST" or path == "/erase-all"
+        retry = Retry(self._nodes, key, repeatable=repeatable, owner=self._owner(path, name))
         return cast(T, self._call(retry, method, path, query, headers, body, parse, extra_time))
 
     def delete(self, path: str, key: str | None, query: Query = NO_QUERY) -> bool:
@@ -168,6 +184,11 @@ class Transport:
                             yield event
             except (KvsError, httpx.RequestError) as error:
                 Worker.sleep(retry.failed(error))
+
+    def _owner(self, path: str, name: str | None = None) -> int | None:
+        """Returns the node that owns the key in `path`, or the key `name` if that is given."""
+        name = name or path_key(path)
+        return self._hints.owner(name, self._db) if name else None
 
     def _connection(
         self, node: str, query: Query, after: str | None, views: list[str] | None
