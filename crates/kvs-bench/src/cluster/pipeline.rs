@@ -65,6 +65,8 @@ pub(super) struct Load<'a> {
     pub(super) key_bytes: usize,
     pub(super) value_bytes: usize,
     pub(super) scores: u64,
+    /// The numeric parts of the keys that each server owns. If it has any, a client sends only its server's keys.
+    pub(super) owned_keys: &'a [Vec<u64>],
 }
 
 /// The result of a [`Load`].
@@ -89,6 +91,7 @@ impl<'a> Load<'a> {
             key_bytes: PREFIX.len() + DIGITS,
             value_bytes: VALUE_BYTES,
             scores: KEY_SPACE,
+            owned_keys: &[],
         }
     }
 
@@ -107,6 +110,7 @@ impl<'a> Load<'a> {
         let clients = connections.into_iter().enumerate().map(|(client, mut connection)| {
             let firsts = numbers.clone().step_by(self.depth).skip(client).step_by(self.clients);
             let mut pipeline = pipeline.clone();
+            let key = move |n| self.owned_key(client, key(n));
             async move {
                 let (mut reply_bytes, mut latencies) = (0, Vec::new());
                 for first in firsts {
@@ -125,6 +129,18 @@ impl<'a> Load<'a> {
         Ok(Sent { speed, reply_bytes: reply_bytes.into_iter().sum(), latencies })
     }
 
+    /// Returns the key with this numeric part.
+    pub(super) fn key(self, number: u64) -> String {
+        let digits = self.key_bytes - PREFIX.len();
+        format!("{PREFIX}{number:0digits$}")
+    }
+
+    /// Maps `key` to one that the server of this `client` owns, if the load is routed.
+    fn owned_key(self, client: usize, key: u64) -> u64 {
+        let keys = self.owned_keys.get(client % self.addresses.len());
+        keys.and_then(|keys| keys.get(key as usize % keys.len())).copied().unwrap_or(key)
+    }
+
     /// Returns the `n`-th `{number}`. Callers derive keys from `mix(n)`, and a key must not determine its number.
     fn number(self, n: u64) -> u64 {
         mix(!n) % self.scores
@@ -132,10 +148,9 @@ impl<'a> Load<'a> {
 
     /// Encodes the `n`-th request as an HTTP call, with an idempotency key that no other request has.
     fn http_request(self, host: SocketAddr, n: u64, key: u64) -> Vec<u8> {
-        let digits = self.key_bytes - PREFIX.len();
         let call = self
             .request
-            .replace("{key}", &format!("{PREFIX}{key:0digits$}"))
+            .replace("{key}", &self.key(key))
             .replace("{number}", &self.number(n).to_string())
             .replace("{value}", &".".repeat(self.value_bytes));
         let id = (u128::from(mix(n)) << 64) | u128::from(mix(!n));

@@ -38,6 +38,8 @@ pub(crate) enum Column {
     KvrocksThree,
     /// Three nodes, database 0.
     Three,
+    /// Three nodes, database 0. Clients send each key to its owner.
+    ThreeRouted,
     /// Three nodes, database 1.
     ThreeDb1,
     /// Three nodes with 64 buckets.
@@ -89,6 +91,7 @@ impl Column {
             Self::ValkeyThree
             | Self::KvrocksThree
             | Self::Three
+            | Self::ThreeRouted
             | Self::ThreeDb1
             | Self::ThreeBuckets64
             | Self::ThreeLeases

@@ -2,6 +2,7 @@
 
 use super::columns::{Column, Servers};
 use super::options::Options;
+use super::owners::keys_by_owner;
 use super::rows::Row;
 use super::table::{Figure, HTTP_RATIO, RATE, TRANSACTION_RATIO};
 use super::workloads::{SCRIPT, SHA, WARM_UP_MAX, Workload};
@@ -118,7 +119,11 @@ async fn run(workload: &Workload, port: Port, column: Column, options: &Options)
         Port::Http => servers.http_load(workload.http.ok_or("no HTTP call")?, options),
     };
     let Workload { clients, keys, scores, depth, .. } = *workload;
-    let load = Load { clients, depth, scores, ..load };
+    let owned_keys = &match column {
+        Column::ThreeRouted => keys_by_owner(&servers.addresses, load, keys).await?,
+        _ => Vec::new(),
+    };
+    let load = Load { clients, depth, scores, owned_keys, ..load };
     let key = |n| mix(n) % keys;
 
     // The first run gives the buckets their owners, and the second one sizes the measurement.

@@ -9,6 +9,7 @@ mod columns;
 mod commands;
 mod embedded;
 mod options;
+mod owners;
 mod rows;
 mod scale;
 mod table;

@@ -79,6 +79,18 @@ impl Row {
         let is_one = matches!(column, Column::One | Column::BaselineOne);
         match self {
             _ if column == Column::Rocksdb => self == Self::Embedded,
+            // These rows spread over many keys.
+            _ if column == Column::ThreeRouted => matches!(
+                self,
+                Self::Get
+                    | Self::Set
+                    | Self::FeedAdd
+                    | Self::GetUnpipelined
+                    | Self::SetUnpipelined
+                    | Self::HttpFeedAdd
+                    | Self::HttpPurchase
+                    | Self::Latency
+            ),
             // Kvrocks scans the set for each rank.
             Self::RankTies | Self::Rank | Self::LeaderboardRank => {
                 !matches!(column, Column::Kvrocks | Column::KvrocksThree)

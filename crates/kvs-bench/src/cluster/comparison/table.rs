@@ -20,7 +20,7 @@ pub(super) const TRANSACTION_RATIO: &str = "CPU, transaction / one write";
 const RATIO_UNITS: [&str; 2] = [HTTP_RATIO, TRANSACTION_RATIO];
 
 /// The ratios to print, as numerator and denominator.
-const RATIOS: [(Column, Column); 13] = [
+const RATIOS: [(Column, Column); 15] = [
     (Column::One, Column::Kvrocks),
     (Column::One, Column::Valkey),
     (Column::One, Column::Redis),
@@ -28,6 +28,8 @@ const RATIOS: [(Column, Column); 13] = [
     (Column::Three, Column::One),
     (Column::Three, Column::KvrocksThree),
     (Column::Three, Column::ValkeyThree),
+    (Column::ThreeRouted, Column::Three),
+    (Column::ThreeRouted, Column::KvrocksThree),
     (Column::ThreeBuckets64, Column::Three),
     (Column::ThreeLeases, Column::Three),
     (Column::ThreeClusterKey, Column::Three),
