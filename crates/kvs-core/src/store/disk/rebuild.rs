@@ -11,6 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::damage::encode_lost;
 use super::spans::Spans;
+use super::vital::{RESTORING_KEY, read_rows};
 use super::walk::Walk;
 use super::{DamageReport, Disk, Monitor};
 use crate::batch::Priority;
@@ -173,15 +174,17 @@ impl Monitor {
         let filling = self.spare.filling.lock().take().filter(|_| self.spare.is_on());
         let spare = filling.ok_or_else(abandoned)?.engine;
         lost.extend(self.damages.lost().iter());
-        let lost_row = encode_lost(&lost).map_err(EngineError::read)?;
-        spare.write(&self.vital.overwrite(&*spare)?, false, Wait::Allowed)?;
-        spare.write(&lost_row, true, Wait::Allowed)?;
+        let mut state = encode_lost(&lost).map_err(EngineError::read)?;
+        state.stored(RESTORING_KEY, None);
+        let copied = read_rows(&*spare, &self.vital.spans())?;
+        spare.write(&self.vital.overwrite(&copied), false, Wait::Allowed)?;
+        spare.write(&state, true, Wait::Allowed)?;
         // The spare's log is in key order, so a part of it is no state that the store was ever in.
         spare.flush()?;
         drop(spare);
 
         self.damages.update(|report| report.lost = lost.clone());
-        self.vital.note(&lost_row);
+        self.vital.note(&state);
         self.vital.save(self)?;
         // The old engine stays in use if the switch fails, and it must then have all writes.
         engine.iter().try_for_each(|old| old.sync(Wait::Allowed))?;
@@ -189,6 +192,7 @@ impl Monitor {
         let installed = volume.install_spare().map_err(EngineError::read);
         *engine = Some(volume.open()?);
         installed?;
+        self.vital.is_restoring.store(false, Ordering::Release);
         self.damages.update(|report| {
             *report = DamageReport { lost, incidents: report.incidents, ..DamageReport::default() };
         });

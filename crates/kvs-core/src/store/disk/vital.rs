@@ -8,7 +8,8 @@
 //! frame  = length of the body (u32, big endian), XXH3-64 of the body (big endian), body
 //! body   = postcard list of: stored key, and the value or nothing for a deleted row
 //!
-//! Meta "store/vital"  → the number of vital writes (u64, big endian), and the first key of the last one
+//! Meta "store/vital"     → the number of vital writes (u64, big endian), and the first key of the last one
+//! Meta "store/restoring" → nothing; exists while the engine may have vital rows that the copy lacks
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +37,7 @@ use crate::store::Store;
 
 const OPERATION: &str = "copying the node's own state";
 const COUNT_KEY: &[u8] = b"\x04store/vital";
+pub(super) const RESTORING_KEY: &[u8] = b"\x04store/restoring";
 const VERSION: u8 = 1;
 /// The file is written from scratch once it is twice as large as its rows, plus this much.
 const SLACK_BYTES: usize = 64 << 10;
@@ -112,7 +114,7 @@ fn frame<'a>(rows: &Rows, keys: impl Iterator<Item = &'a Vec<u8>>) -> EngineResu
     Ok([&length.to_be_bytes()[..], &xxh3_64(&body).to_be_bytes(), &body].concat())
 }
 
-fn read_rows(engine: &dyn Engine, spans: &Spans) -> EngineResult<Rows> {
+pub(super) fn read_rows(engine: &dyn Engine, spans: &Spans) -> EngineResult<Rows> {
     let mut rows = Rows::new();
     for range in spans.iter() {
         engine.scan(&range, Order::Ascending, Wait::Allowed, &mut |key, value| {
@@ -134,8 +136,8 @@ pub(super) struct VitalRows {
     writing: tokio::sync::Mutex<()>,
     /// The size of the file, if it is known to be valid. The lock serializes writes to it.
     file_bytes: Mutex<Option<usize>>,
-    /// Whether the copy has replaced the engine's rows. Damage may have hidden some that it should have deleted.
-    is_restored: AtomicBool,
+    /// Whether damage may have hidden rows from a restore, which should have deleted them. The copy then answers reads.
+    pub(super) is_restoring: AtomicBool,
 }
 
 impl VitalRows {
@@ -162,7 +164,7 @@ impl VitalRows {
         order: Order,
         visit: Visit<'_>,
     ) -> bool {
-        self.is_restored.load(Ordering::Acquire) && self.scan((&range(), order), 0, visit)
+        self.is_restoring.load(Ordering::Acquire) && self.scan((&range(), order), 0, visit)
     }
 
     /// Finishes a scan of vital rows that has failed after `visited` rows. Returns the `error` of any other scan.
@@ -192,16 +194,15 @@ impl VitalRows {
         true
     }
 
-    /// Returns the writes that make the vital rows of `engine` equal to this copy.
-    pub(super) fn overwrite(&self, engine: &dyn Engine) -> EngineResult<WriteSet> {
-        let (stored, mut writes) = (read_rows(engine, &self.spans())?, WriteSet::default());
-        let (rows, _) = &*self.rows.lock();
+    /// Returns the writes that make an engine's `stored` rows equal to this copy.
+    pub(super) fn overwrite(&self, stored: &Rows) -> WriteSet {
+        let ((rows, _), mut writes) = (&*self.rows.lock(), WriteSet::default());
         stored
             .keys()
             .filter(|key| !rows.contains_key(*key))
             .for_each(|key| writes.stored(key, None));
         rows.iter().for_each(|(key, value)| writes.stored(key, Some(value)));
-        Ok(writes)
+        writes
     }
 
     /// Brings the file up to date.
@@ -269,7 +270,6 @@ impl Disk<'_> {
         trusted: Option<VitalCopy>,
         outdated: Spans,
     ) -> Result<()> {
-        let restores = trusted.is_some();
         let (mut lost, read) = (outdated, spans.clone());
         let stored = match self.run(OPERATION, move |monitor| read_rows(monitor, &read)).await {
             Err(error) if !error.is_damage() => return Err(error),
@@ -281,7 +281,16 @@ impl Disk<'_> {
                 lost.extend(decode_lost(row)?.iter());
             }
         }
-        let (vital, rows) = (&self.monitor.vital, trusted.map_or(stored, |copy| Ok(copy.0))?);
+        // In a repeated call, the copy in memory may have answered for the engine.
+        let is_partial = stored.is_err() || self.keeps_vital();
+        let (rows, replaced) = match trusted {
+            Some(VitalCopy(mut rows)) => {
+                set(&mut rows, RESTORING_KEY.to_vec(), is_partial.then(Vec::new));
+                (rows, Some(stored.unwrap_or_default()))
+            }
+            None => (stored?, None),
+        };
+        let vital = &self.monitor.vital;
         self.monitor.damages.update(|report| report.lost = lost.clone());
         if self.monitor.volume.is_none() {
             return Ok(());
@@ -289,13 +298,17 @@ impl Disk<'_> {
         *vital.rows.lock() = (rows, BTreeSet::new());
         *vital.file_bytes.lock() = None;
         vital.spans.get_or_init(|| spans);
-        if restores {
+        if let Some(replaced) = replaced {
+            vital.is_restoring.store(is_partial, Ordering::Release);
             vital.note(&encode_lost(&lost)?);
-            let writes = self.run(OPERATION, |monitor| monitor.vital.overwrite(monitor)).await?;
-            self.store.vital().raw().write(writes).await?;
-            vital.is_restored.store(true, Ordering::Release);
+            self.store.vital().raw().write(vital.overwrite(&replaced)).await?;
         }
         Ok(())
+    }
+
+    /// Returns whether the vital rows must be restored again, because damage may have kept the last restore from deleting some.
+    pub async fn needs_restore(self) -> bool {
+        !matches!(self.store.raw().get(RESTORING_KEY.to_vec()).await, Ok(None))
     }
 
     /// Returns whether the store [keeps a second copy](Self::keep_vital) of some rows.

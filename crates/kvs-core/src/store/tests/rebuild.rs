@@ -171,5 +171,11 @@ async fn a_vital_row_that_the_restored_copy_lacks_is_never_read() {
         assert_eq!(store.raw().get(UNSAVED.to_vec()).await.unwrap(), None);
         let range = (Included(UNSAVED.to_vec()), Excluded(vec![RowKind::Meta as u8 + 1]));
         assert_eq!(store.raw().scan(range, Order::Descending, 1, 100).await.unwrap(), []);
+        assert!(store.disk().needs_restore().await);
+
+        let rebuild = store.disk().rebuild(&Spans::default()).await.unwrap();
+        eventually(async || rebuild.try_install().await.unwrap()).await;
+        assert_eq!(store.raw().get(UNSAVED.to_vec()).await.unwrap(), None);
+        assert!(!store.disk().needs_restore().await);
     }
 }

@@ -53,7 +53,7 @@ fn vital_rows() -> Spans {
 pub(in crate::node) async fn open(store: &Store) -> Result<(), NodeError> {
     let (disk, loss) = (store.disk(), store.disk().loss());
     let trust_engine = async || disk.keep_vital(vital_rows(), None, Spans::default()).await;
-    if loss == Loss::None {
+    if loss == Loss::None && !disk.needs_restore().await {
         match trust_engine().await {
             Err(error) if error.is_damage() => {}
             trusted => return Ok(trusted?),
