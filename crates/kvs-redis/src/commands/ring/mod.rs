@@ -245,7 +245,8 @@ async fn status(call: &mut Call, _: Request) -> CommandResult {
 
 /// `RING.OWNED`: the same JSON as `GET /v1/ring/owned` on the HTTP port.
 async fn owned(call: &mut Call, _: Request) -> CommandResult {
-    let owned = OwnedBuckets::of(call.server.kvs.node(), call.user.home()).await;
+    let home = call.user.home_or(call.server.database_0());
+    let owned = OwnedBuckets::of(call.server.kvs.node(), home).await;
     call.reply.bulk(json!(owned).to_string());
     Ok(())
 }
