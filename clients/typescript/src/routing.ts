@@ -6,6 +6,8 @@ import { HASHED_BYTES_MAX, xxh3 } from "./xxh3.js";
 /** A refresh needs this many calls since the last one, so that a quiet client asks rarely. */
 const REFRESH_CALLS = 100;
 const REFRESH_INTERVAL_MS = 10_000;
+/** Hints expire this long after a refresh became possible, because an address may have been reused. */
+const OVERDUE_MS_MAX = 50_000;
 const ENCODER = new TextEncoder();
 
 type Owned = Schemas["OwnedBuckets"];
@@ -32,7 +34,9 @@ export class Routing {
 
   /** Returns the owner of `key`, for a call that would otherwise go to the node `usual`. Starts a refresh if one is due. */
   owner(key: string, db: number | undefined, usual: string): string | undefined {
-    if (++this.#calls >= REFRESH_CALLS && performance.now() >= this.#nextRefreshMs) this.#refresh();
+    const overdueMs = performance.now() - this.#nextRefreshMs;
+    if (overdueMs >= OVERDUE_MS_MAX) this.#hints.clear();
+    if (++this.#calls >= REFRESH_CALLS && overdueMs >= 0) this.#refresh();
     const ring = this.#hints.get(usual);
     if (!ring) return undefined;
     const database = db || ring.home;

@@ -13,7 +13,7 @@ export type With<T, Fields> = Omit<T, keyof Fields> & Fields;
 
 /** How to reach a cluster. */
 export interface KvsOptions {
-  /** The HTTP addresses of the nodes, as URLs or `host:port`. The client starts at a random one, and stays until it fails. */
+  /** The HTTP addresses of the nodes, as URLs or `host:port`. Calls without a known owner use a random one, until it fails. */
   nodes: readonly string[];
   /** Whether a busy client sends each call to the node that owns its key, if that is in `nodes`. The default is true. */
   routing?: boolean | undefined;

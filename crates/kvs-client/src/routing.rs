@@ -22,6 +22,8 @@ use crate::{Address, CONNECTIONS_MAX, Link};
 const REFRESH_COMMANDS: u32 = 100;
 /// The minimum time between two refreshes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+/// Hints expire this long after a refresh became possible, because an address may have been reused.
+const OVERDUE_MAX: Duration = Duration::from_secs(50);
 
 /// A server's reply to `RING.OWNED`.
 #[derive(Default, Deserialize)]
@@ -64,7 +66,7 @@ struct Server {
 
 /// A link to the server with the index `server`.
 pub(crate) struct Route {
-    server: usize,
+    pub(crate) server: usize,
     pub(crate) link: Link,
 }
 
@@ -120,13 +122,19 @@ impl Routing {
         }
     }
 
-    /// Counts a command, and returns whether a refresh is due.
+    /// Counts a command, drops expired hints, and returns whether a refresh is due.
     fn count_command(&self) -> bool {
         let (commands, earliest) = &mut *self.refresh.lock();
         *commands = commands.saturating_add(1);
-        let is_due = *commands >= REFRESH_COMMANDS && Instant::now() >= *earliest;
+        let now = Instant::now();
+        if now >= *earliest + OVERDUE_MAX {
+            for Server { hint, idle, .. } in self.servers.lock().iter_mut() {
+                (*hint, *idle) = Default::default();
+            }
+        }
+        let is_due = *commands >= REFRESH_COMMANDS && now >= *earliest;
         if is_due {
-            (*commands, *earliest) = (0, Instant::now() + REFRESH_INTERVAL);
+            (*commands, *earliest) = (0, now + REFRESH_INTERVAL);
         }
         is_due
     }
@@ -178,8 +186,8 @@ mod tests {
         assert_eq!((refreshes(99), refreshes(1)), (0, 1));
     }
 
-    #[test]
-    fn a_command_stays_in_its_cluster_and_avoids_a_failed_owner() {
+    #[tokio::test(start_paused = true)]
+    async fn a_command_stays_in_its_cluster_and_ignores_failed_owners_and_old_hints() {
         let routing = routing();
         let claims = [("old", vec![0]), ("new", vec![]), ("new", vec![0])];
         for (server, (cluster, owned)) in routing.servers.lock().iter_mut().zip(claims) {
@@ -190,5 +198,7 @@ mod tests {
         assert_eq!(owners(), [Some(0), Some(2), Some(2)]);
         routing.forget(&routing.route_to(2).unwrap());
         assert_eq!(owners(), [Some(0), None, None]);
+        tokio::time::advance(OVERDUE_MAX).await;
+        assert!(routing.route(b"key", 0).is_none());
     }
 }

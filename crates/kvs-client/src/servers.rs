@@ -415,7 +415,12 @@ impl Servers {
             };
             let has_failed = reply.as_ref().is_err_and(|it| it.is_retryable) || !used.is_open();
             match self.routing.as_ref().zip(route.take()) {
-                Some((routing, route)) if has_failed => routing.forget(&route),
+                Some((routing, route)) if has_failed => {
+                    routing.forget(&route);
+                    if link.server() == route.server {
+                        link.move_on();
+                    }
+                }
                 Some((routing, route)) => routing.release(route),
                 // The link's next user also starts at another server.
                 None if has_failed => link.move_on(),

@@ -9,9 +9,11 @@
 //! # Ok(()) }
 //! ```
 //!
-//! List several nodes, so that the client can fail over, and send each command to its owner. A request is retried for 30 seconds or until its deadline, and
-//! the last attempt may take a few seconds more. A retried write to an entity, such as a feed, is applied only once. A
-//! record write that may have been applied is not retried; its error reports an unknown outcome.
+//! List several nodes, so that the client can fail over, and send each command to its owner.
+//!
+//! A request is retried for 30 seconds or until its deadline, and the last attempt may take a few seconds more. A retried
+//! write to an entity, such as a feed, is applied only once. A record write that may have been applied is not retried; its
+//! error reports an unknown outcome.
 
 use std::sync::Arc;
 use std::time::Duration;

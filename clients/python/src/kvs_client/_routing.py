@@ -11,6 +11,8 @@ from ._xxh3 import HASHED_BYTES_MAX, xxh3
 REFRESH_CALLS = 100
 """A refresh needs this many calls since the last one, so that a quiet client asks rarely."""
 REFRESH_INTERVAL = 10.0
+OVERDUE_MAX = 50.0
+"""Hints expire this long after a refresh became possible, because an address may have been reused."""
 KEYED_PATH = re.compile(r"/(?:boards|feeds|hashes|names|registers|sets|tables|timelines)/([^/]+)")
 
 
@@ -48,10 +50,13 @@ class Routing:
         self._lock = threading.Lock()
 
     def count_call(self) -> bool:
-        """Returns whether the caller should refresh the hints."""
+        """Drops expired hints, and returns whether the caller should refresh them."""
         with self._lock:
             self._calls += 1
-            is_due = self._calls >= REFRESH_CALLS and time.monotonic() >= self._next_refresh
+            overdue = time.monotonic() - self._next_refresh
+            if overdue >= OVERDUE_MAX:
+                self.hints = [None] * len(self.hints)
+            is_due = self._calls >= REFRESH_CALLS and overdue >= 0
             if is_due:
                 self._calls, self._next_refresh = 0, time.monotonic() + REFRESH_INTERVAL
             return is_due
