@@ -5,9 +5,8 @@
 //! (`database`).
 //!
 //! # Blocking
-//! fjall can't tell whether a read needs the disk. Reads run on the caller's thread while all tables together fit in
-//! the block cache, and on the blocking pool otherwise. Point reads also stay on the caller's thread while they have
-//! been fast (`read_latency`). A write blocks during a sync, because both need the journal, and when flushes and
+//! fjall can't tell whether a read needs the disk. Reads run on the blocking pool, unless there are no tables or recent reads
+//! were fast (`read_latency`). Scans also need the pool whenever the tables exceed the block cache. A write blocks during a sync, because both need the journal, and when flushes and
 //! compactions are so far behind that fjall would stall it (`throttle`).
 //!
 //! # Corruption
@@ -210,10 +209,27 @@ impl Fjall {
         wait: Wait,
         work: impl FnOnce(&Database) -> EngineResult<T>,
     ) -> EngineResult<T> {
-        if wait == Wait::Never && self.exceeds_cache() {
-            return Err(EngineError::WouldBlock);
+        if !self.exceeds_cache() {
+            return self.read_measured(wait, work);
         }
+        wait.may_block()?;
         self.with(wait, work)
+    }
+
+    /// Reads on the caller's thread only while there are no tables, or recent reads were fast. Even tables that fit the
+    /// cache aren't in it after a restart.
+    fn read_measured<T>(
+        &self,
+        wait: Wait,
+        work: impl FnOnce(&Database) -> EngineResult<T>,
+    ) -> EngineResult<T> {
+        if self.load.tables_bytes.load(Ordering::Relaxed) == 0 {
+            return self.with(wait, work);
+        }
+        if !self.latency.is_low() {
+            wait.may_block()?;
+        }
+        self.latency.measure(|| self.with(wait, work))
     }
 
     fn exceeds_cache(&self) -> bool {
@@ -258,14 +274,7 @@ impl Engine for Fjall {
         let get = |database: &Database| {
             database.snapshot().get(database.keyspace(key)?, key).map_err(database::read_error)
         };
-        let value = if !self.exceeds_cache() {
-            self.with(wait, get)
-        } else if wait == Wait::Allowed || self.latency.is_low() {
-            self.latency.measure(|| self.with(wait, get))
-        } else {
-            Err(EngineError::WouldBlock)
-        };
-        if let Some(value) = value? {
+        if let Some(value) = self.read_measured(wait, get)? {
             found(&value);
         }
         Ok(())

@@ -32,22 +32,21 @@ fn closed(rows: u32) -> TempDir {
 }
 
 #[test]
-fn reads_do_not_block_while_the_tables_fit_the_cache() {
+fn reads_block_after_a_restart_and_scans_also_while_the_tables_exceed_the_cache() {
     let dir = closed(100);
     for (cache_bytes, fits) in [(1 << 20, true), (10 << 10, false)] {
         let engine = Fjall::open(dir.path(), Tuning { cache_bytes, ..Tuning::default() });
         let engine = engine.unwrap();
         let everything = (std::ops::Bound::Included(key(0)), std::ops::Bound::Unbounded);
-        let reads = [
-            engine.get(&key(1), Wait::Never, &mut |_| {}),
-            engine.scan(&everything, Order::Ascending, Wait::Never, &mut |_, _| {
-                ControlFlow::Continue(())
-            }),
-        ];
-        for read in reads {
-            assert_eq!(read.is_ok(), fits, "{read:?}");
-            assert!(fits || matches!(read, Err(EngineError::WouldBlock)));
+        let scan = || {
+            let visit = &mut |_: &[u8], _: &[u8]| ControlFlow::Continue(());
+            engine.scan(&everything, Order::Ascending, Wait::Never, visit)
+        };
+        for read in [engine.get(&key(1), Wait::Never, &mut |_| {}), scan()] {
+            assert!(matches!(read, Err(EngineError::WouldBlock)), "{read:?}");
         }
+        (0..WINDOW_READS).for_each(|_| engine.latency.record(Duration::ZERO));
+        assert_eq!(scan().is_ok(), fits);
         assert_eq!(get(&engine, &key(1)).unwrap(), Some(vec![7; 1000]));
     }
 }
