@@ -49,6 +49,20 @@ pub trait Ranks: Send + Sync {
         n: usize,
     ) -> Result<Vec<Vec<u8>>>;
 
+    /// Loads the rows that [`rank`](Self::rank) would read into the engine's cache, without the entity's lock. By default it
+    /// does nothing.
+    ///
+    /// ```
+    /// use kvs_core::entity::{Part, Ranks};
+    ///
+    /// async fn prepare(ranks: &dyn Ranks, part: Part<'_>) -> kvs_core::Result<()> {
+    ///     ranks.prefetch_rank(part, b"Ajax", true).await
+    /// }
+    /// ```
+    async fn prefetch_rank(&self, _part: Part<'_>, _key: &[u8], _is_there: bool) -> Result<()> {
+        Ok(())
+    }
+
     /// Attempts [`rank`](Self::rank) from memory, without a future. Returns `None` if that isn't possible.
     #[doc(hidden)]
     fn try_rank(&self, _part: Part<'_>, _key: &[u8], _is_there: bool) -> Option<u64> {

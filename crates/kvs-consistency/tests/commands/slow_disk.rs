@@ -22,7 +22,7 @@ use tokio::task::unconstrained;
 const PATIENCE: Duration = Duration::from_secs(60);
 const CLIENTS: usize = 8;
 
-/// An engine whose point reads of players' rows always need the disk.
+/// An engine whose point reads of players' rows always need the disk. So do scans, once that is turned on.
 #[derive(Clone, Default)]
 struct Disk(Arc<(Memory, Mutex<Reads>, Condvar)>);
 
@@ -32,6 +32,8 @@ struct Reads {
     /// No read finishes until this many different keys are being read.
     wanted: usize,
     has_timed_out: bool,
+    /// Whether `keys` holds the ranges of scans instead.
+    are_scans: bool,
 }
 
 impl Disk {
@@ -47,6 +49,25 @@ impl Disk {
         assert!(query.as_mut().now_or_never().is_none());
         self.expect_together(0);
         query
+    }
+
+    fn read(&self, key: &[u8], is_scan: bool, wait: Wait) -> EngineResult<()> {
+        let (_, reads, changed) = &*self.0;
+        let mut reads = reads.lock();
+        if is_scan && !reads.are_scans {
+            return Ok(());
+        }
+        if wait == Wait::Never {
+            return Err(EngineError::WouldBlock);
+        }
+        if is_scan == reads.are_scans {
+            reads.keys.insert(key.to_vec());
+            changed.notify_all();
+            let is_early = |it: &mut Reads| it.keys.len() < it.wanted && !it.has_timed_out;
+            let has_timed_out = changed.wait_while_for(&mut reads, is_early, PATIENCE).timed_out();
+            reads.has_timed_out |= has_timed_out;
+        }
+        Ok(())
     }
 
     #[track_caller]
@@ -66,19 +87,10 @@ impl Engine for Disk {
     }
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
-        let (memory, reads, changed) = &*self.0;
         if key.windows(6).any(|part| part == b"player") {
-            if wait == Wait::Never {
-                return Err(EngineError::WouldBlock);
-            }
-            let mut reads = reads.lock();
-            reads.keys.insert(key.to_vec());
-            changed.notify_all();
-            let is_early = |it: &mut Reads| it.keys.len() < it.wanted && !it.has_timed_out;
-            let has_timed_out = changed.wait_while_for(&mut reads, is_early, PATIENCE).timed_out();
-            reads.has_timed_out |= has_timed_out;
+            self.read(key, false, wait)?;
         }
-        memory.get(key, wait, found)
+        self.0.0.get(key, wait, found)
     }
 
     fn write(&self, writes: &WriteSet, sync: bool, wait: Wait) -> EngineResult<()> {
@@ -86,6 +98,7 @@ impl Engine for Disk {
     }
 
     fn scan(&self, range: &Range, order: Order, wait: Wait, visit: Visit<'_>) -> EngineResult<()> {
+        self.read(format!("{range:?}").as_bytes(), true, wait)?;
         self.0.0.scan(range, order, wait, visit)
     }
 
@@ -147,6 +160,26 @@ async fn submit_together(is_forwarded: bool) {
     disk.expect_together(CLIENTS);
     let increment = async |player: &String| goals.increment(&**player, 1.0).await.unwrap();
     assert_eq!(join_all(players.iter().map(increment)).await, [1.0; CLIENTS]);
+    disk.assert_read_together();
+}
+
+#[tokio::test]
+async fn commands_that_wait_for_a_lock_read_the_blocks_of_their_ranks_together() {
+    let (disk, kvs, _) = open(false).await;
+    let rules = Rules::new([Column::int("points")]);
+    let board: Board<String, i64> = kvs.board("league", &rules).await.unwrap();
+    let scores = Vec::from_iter(players(9_000).into_iter().zip(0_i64..));
+    for part in scores.chunks(1_000) {
+        board.submit_all(Mode::Set, part.iter().cloned()).await.unwrap();
+    }
+    // A restarted store has no index.
+    let store = Store::new(disk.clone(), Durability::Os, Env::system());
+    let entities = Arc::new(LocalEntities::new(Arc::new(store.rows(RowKind::Entity))));
+    let kvs = Executor::local(entities, Env::system());
+    let board: Board<String, i64> = kvs.board("league", &rules).await.unwrap();
+    *disk.0.1.lock() = Reads { wanted: 3, are_scans: true, ..Reads::default() };
+    let add = async |n: u64| board.add(&format!("player {n}"), 0).await.unwrap().rank;
+    assert_eq!(join_all([0, 4_500, 8_999].map(add)).await, [9_000, 4_500, 1].map(Some));
     disk.assert_read_together();
 }
 

@@ -152,6 +152,25 @@ impl<T: CountedRows> Ranks for T {
         loaded.read(&block, select).await
     }
 
+    async fn prefetch_rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Result<()> {
+        if part.by.is_some() {
+            return Ok(());
+        }
+        let rank = query_cached(self, part, Needs::Key(key), |index| index.rank(key, is_there));
+        let (start, end) = match rank {
+            Some(Rank::Exact(_)) => return Ok(()),
+            Some(Rank::AtLeast(_, from)) => (from, Some(key.to_vec())),
+            Some(Rank::InBlock(block)) => (block.start, block.end),
+            // The lock's holder may still be loading the index.
+            None => match stored::block_around(self, part, key).await? {
+                Some(block) => block,
+                None => return Ok(()),
+            },
+        };
+        let range = between(part, &start, end.as_deref());
+        Scanned(self).each(part, range, Order::Ascending, PAGE, |_, _| true).await
+    }
+
     fn try_rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Option<u64> {
         match query_cached(self, part, Needs::Key(key), |index| index.rank(key, is_there))? {
             Rank::Exact(before) => Some(before),

@@ -91,6 +91,7 @@ impl Scope {
 impl Ranks for Scope {
     async fn rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Result<u64> {
         if self.is_prefetch() {
+            self.committed()?.prefetch_rank(part, key, is_there).await?;
             // The command continues to the rows of its other members.
             return Ok(0);
         }

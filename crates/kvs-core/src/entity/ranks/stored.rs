@@ -115,6 +115,18 @@ pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>>
     blocks_with(rows, part, stored.as_deref().map(Journal::decode).transpose()?).await
 }
 
+/// Returns the start and the end of the block that holds `key`, if counts are stored.
+pub(super) async fn block_around(
+    rows: &dyn Dba,
+    part: Part<'_>,
+    key: &[u8],
+) -> Result<Option<(Vec<u8>, Option<Vec<u8>>)>> {
+    let blocks = blocks(rows, part).await?;
+    let at = index_of(&blocks, key);
+    let mut starts = blocks.into_iter().skip(at).map(|block| block.start.0);
+    Ok(starts.next().map(|start| (start, starts.next())))
+}
+
 /// Like [`blocks`], for a caller that has read the journal.
 async fn blocks_with(
     rows: &dyn Dba,
@@ -292,10 +304,14 @@ async fn split(
 
 /// Applies one change to its block's count.
 fn count(blocks: &mut [Block], (key, is_put): Change<'_>) {
-    let at = blocks.partition_point(|block| *block.start.0 <= *key).saturating_sub(1);
-    if let Some(block) = blocks.get_mut(at) {
+    if let Some(block) = blocks.get_mut(index_of(blocks, key)) {
         block.count = block.count.saturating_add_signed(step(is_put));
     }
+}
+
+/// Returns the index of the block that holds `key`.
+fn index_of(blocks: &[Block], key: &[u8]) -> usize {
+    blocks.partition_point(|block| *block.start.0 <= *key).saturating_sub(1)
 }
 
 fn step(is_put: bool) -> i64 {
