@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use kvs_core::env::Background;
@@ -9,7 +10,7 @@ use metrics::{Histogram, histogram};
 use parking_lot::Mutex;
 use tokio::io::AsyncRead;
 use tokio::sync::{Notify, mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::connection::{Established, Listening};
 use super::counters::Traffic;
@@ -41,6 +42,8 @@ pub(super) struct Client {
     direct: DirectWriter,
     /// The peer's response time.
     duration: Histogram,
+    /// The pool's checks since the connection was last used.
+    idle_checks: AtomicU32,
     _connection: Background,
 }
 
@@ -64,7 +67,16 @@ impl Client {
         };
         let duration = histogram!("kvs_peer_request_duration_seconds",
             "peer" => peer.node.to_string(), "channel" => channel);
-        Self { peer, calls, queue, direct, duration, _connection: Background::run(run) }
+        let idle_checks = AtomicU32::new(0);
+        Self {
+            peer,
+            calls,
+            queue,
+            direct,
+            duration,
+            idle_checks,
+            _connection: Background::run(run),
+        }
     }
 
     pub(super) fn peer(&self) -> &Peer {
@@ -84,6 +96,7 @@ impl Client {
         timeout: Duration,
         deadline: Instant,
     ) -> Result<Vec<u8>, Failure> {
+        self.idle_checks.store(0, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
         let bytes = body.len();
         let id = self.calls.begin(answer, method, body).map_err(Failure::NotSent)?;
@@ -111,6 +124,19 @@ impl Client {
                 _ => Err(Failure::Lost(Reason::Deadline(timeout))),
             },
         }
+    }
+
+    /// Counts a check of the pool, and returns the number of checks since the last use.
+    pub(super) fn count_idle_check(&self, is_in_use: bool) -> u32 {
+        let checks = if is_in_use { 0 } else { self.idle_checks.load(Ordering::Relaxed) + 1 };
+        self.idle_checks.store(checks, Ordering::Relaxed);
+        checks
+    }
+
+    /// Closes the connection gracefully. The peer has `keep_alive` to close its side.
+    pub(super) async fn retire(self, keep_alive: Duration) {
+        drop(self.queue);
+        sleep(keep_alive).await;
     }
 
     /// Closes the connection immediately.
@@ -268,12 +294,10 @@ async fn run<R: AsyncRead + Unpin>(
     let end = tokio::select! {
         biased;
         end = read(&calls, &mut listening) => end,
-        written = writing.run(&mut requests, keep_alive) => End {
-            broken: true,
-            reason: match written {
-                Ok(()) => "the connection is no longer used".to_owned(),
-                Err(error) => format!("write failed: {error}"),
-            },
+        written = writing.run(&mut requests, keep_alive) => match written {
+            // Closing the socket before the peer's last ping has been read would reset the connection.
+            Ok(()) => End { broken: false, ..read(&calls, &mut listening).await },
+            Err(error) => End { broken: true, reason: format!("write failed: {error}") },
         },
         () = calls.idle.notified() => {
             let reason = "the peer is shutting down".to_owned();

@@ -49,7 +49,8 @@ pub struct Config {
     /// The handshake timeout. Default 5 s.
     pub handshake_timeout: Duration,
     /// How long a peer may be silent before its connection is closed. Pings are sent at a quarter of this interval, so
-    /// it must be about the same on all nodes. A node on a busy machine waits longer. At least 4 ms. Default 2 s.
+    /// it must be about the same on all nodes. A node on a busy machine waits longer. A connection without calls is
+    /// closed after about five of these intervals, or one for bulk transfers. At least 4 ms. Default 2 s.
     pub keep_alive: Duration,
     /// The delay after the first failed connection attempt. It doubles with each failure, and jitter removes up to half
     /// of it. Default 100 ms.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use crate::identity::NodeId;
+use crate::identity::{Incarnation, NodeId};
 
 /// The maximum number of tracked peers. Traffic with further ones isn't counted.
 const PEERS_MAX: usize = 4096;
@@ -34,9 +34,16 @@ pub(super) struct Traffic {
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
     errors: AtomicU64,
+    /// The peer's incarnation at its last inbound connection.
+    incarnation: Mutex<Option<Incarnation>>,
 }
 
 impl Traffic {
+    /// Records an inbound connection, and returns whether it is the first since the peer started.
+    pub(super) fn connected(&self, incarnation: Incarnation) -> bool {
+        self.incarnation.lock().replace(incarnation) != Some(incarnation)
+    }
+
     pub(super) fn received(&self, bytes: usize) {
         add(&self.frames_in, 1);
         add(&self.bytes_in, bytes);

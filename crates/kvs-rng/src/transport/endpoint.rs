@@ -279,8 +279,10 @@ pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, ser
             let traffic = node.counters.of(peer.node);
             established.reader.established(traffic.clone(), node.config.delay.clone());
             let id = peer.node;
-            let Peer { channel, protocol, cluster, .. } = peer;
-            tracing::info!(%from, peer = %id, ?channel, protocol, "a peer connected");
+            let Peer { protocol, cluster, incarnation, .. } = peer;
+            if traffic.connected(incarnation) {
+                tracing::info!(%from, peer = %id, protocol, "a peer connected");
+            }
             let revoked = async {
                 node.revoked(key).await;
                 sleep(REVOKED_DRAIN_MAX).await;

@@ -1,8 +1,8 @@
 //! RPC between nodes.
 //!
 //! A [`Transport`] accepts requests from other nodes, passes them to a [`Service`], and makes calls to them. Two nodes
-//! have one long-lived connection per direction and
-//! [`Channel`], so that a bulk transfer never delays a small request.
+//! have at most one connection per direction and
+//! [`Channel`], so that a bulk transfer never delays a small request. It opens on demand, and closes when it is idle.
 //! Calls are multiplexed: each has an id, and responses may arrive in any order.
 //!
 //! # The life of a call

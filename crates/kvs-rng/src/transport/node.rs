@@ -73,10 +73,11 @@ impl Transport {
         };
         let back_off = BackOff { min: config.back_off_min, max: config.back_off_max };
         let advertised = config.advertise.unwrap_or(address);
-        let delay = config.delay.clone();
+        let (delay, keep_alive) = (config.delay.clone(), config.keep_alive);
         let node = Arc::new(Node::new(config, network, advertised));
         spawn(accept(node.clone(), listener, Arc::new(server)));
         let pool = Arc::new(Pool::new(node.clone(), env, back_off, delay.clone()));
+        spawn(Pool::close_idle(Arc::downgrade(&pool), keep_alive));
         let ending = Arc::new(Ending(phases));
         Ok(Self { node, pool, ending, address, relays: Arc::default(), delay })
     }

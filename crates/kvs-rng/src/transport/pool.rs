@@ -1,15 +1,18 @@
 //! The connection pool: one lazily opened connection per address and channel, with backoff after failures.
+//!
+//! An open connection is pinged, so the pool closes those that are idle. Otherwise the traffic of an idle node would grow
+//! with the ring.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::env::{Env, spawn};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::client::{Client, End};
 use super::error::{ConnectError, Reason};
@@ -20,6 +23,15 @@ use crate::scheduling::SchedulingDelay;
 const SLOTS_MAX: usize = 4096;
 /// How long a call waits for a connection to an address that failed last time.
 const PROBE_WAIT: Duration = Duration::from_millis(200);
+
+/// Returns after how many checks an unused connection is closed. There are two checks per keep-alive period. A bulk transfer
+/// hardly notices a handshake, and anti-entropy opens a bulk connection to every peer each minute.
+fn idle_checks_max(channel: Channel) -> u32 {
+    match channel {
+        Channel::Control => 10,
+        Channel::Bulk => 1,
+    }
+}
 
 /// Opens connections.
 #[async_trait]
@@ -98,6 +110,19 @@ impl State {
                 Self::Idle
             };
         }
+    }
+
+    /// Counts a check, and takes the connection if more than `checks_max` have passed since its last use.
+    fn take_idle(&mut self, checks_max: u32) -> Option<Client> {
+        self.refresh();
+        let Self::Ready(client) = self else { return None };
+        // Each caller holds a reference until its call has finished.
+        let is_in_use = Arc::strong_count(client) > 1;
+        if client.count_idle_check(is_in_use) <= checks_max {
+            return None;
+        }
+        let Self::Ready(client) = std::mem::take(self) else { return None };
+        Arc::into_inner(client)
     }
 }
 
@@ -233,6 +258,19 @@ impl Pool {
         let slot = Arc::new(Slot::default());
         slots.table.insert((address, channel), slot.clone());
         Ok(slot)
+    }
+
+    /// Closes idle connections, until the pool is dropped.
+    pub(super) async fn close_idle(pool: Weak<Self>, keep_alive: Duration) {
+        loop {
+            sleep(keep_alive / 2).await;
+            let Some(pool) = pool.upgrade() else { return };
+            for ((_, channel), slot) in &pool.slots.lock().table {
+                if let Some(client) = slot.state.lock().take_idle(idle_checks_max(*channel)) {
+                    spawn(client.retire(keep_alive));
+                }
+            }
+        }
     }
 
     /// Makes new calls use new connections. Each old connection closes once its last call has finished.

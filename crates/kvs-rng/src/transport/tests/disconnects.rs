@@ -174,6 +174,24 @@ async fn a_frozen_peer_is_given_up_and_then_not_waited_for() {
 }
 
 #[tokio::test]
+async fn an_idle_connection_closes_without_an_error_and_opens_again() {
+    let quick = || changed(|c| (c.keep_alive, c.connections_max) = (Duration::from_secs(1), 1));
+    let (a, b, c) = (Node::with(quick()).await, Node::with(quick()).await, Node::start().await);
+    let ask = async |from: &Node| {
+        from.transport.call(b.target(), Channel::Bulk, ECHO, b"x".to_vec(), LONG).await
+    };
+    ask(&a).await.unwrap();
+    // `b` accepts one connection, so `c` gets through once that of `a` has closed.
+    until("the connection stays open", async || ask(&c).await.is_ok()).await;
+    for (node, peer) in [(&a, b.id), (&b, a.id)] {
+        let counters = node.transport.counters().into_iter().find(|(id, _)| *id == peer);
+        assert_eq!(counters.unwrap().1.errors, 0);
+    }
+    c.transport.close();
+    until("the connection stays closed", async || ask(&a).await.is_ok()).await;
+}
+
+#[tokio::test]
 async fn idle_and_slow_connections_are_kept_by_pings() {
     let mut quick = config();
     quick.keep_alive = Duration::from_millis(1000);
