@@ -1,6 +1,7 @@
 //! Starts the systems that kvs is compared with, if they are installed.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -44,6 +45,15 @@ impl Peer {
     ///
     /// Kvrocks gets the compression and the number of threads that kvs has. The others sync once a second.
     pub(super) async fn start(program: &str) -> Result<Self> {
+        Self::start_with(program, &[], &[]).await
+    }
+
+    /// Like [`start`](Self::start), with environment `variables`, and `flags` that override the usual ones.
+    async fn start_with(
+        program: &str,
+        flags: &[&str],
+        variables: &[(&str, PathBuf)],
+    ) -> Result<Self> {
         let (directory, address) = (tempfile::tempdir()?, free_address()?);
         let mut command = Command::new(program);
         command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
@@ -56,6 +66,7 @@ impl Peer {
             command.args(["--auto-aof-rewrite-percentage", "0"]);
             command.args(["--repl-diskless-sync-delay", "0"]);
         }
+        command.args(flags).envs(variables.iter().cloned());
         let server = Server::start(command.arg("--dir").arg(directory.path()), address).await?;
         Ok(Self { address, server, _directory: directory })
     }
@@ -72,13 +83,19 @@ pub(super) struct ReplicaSet {
 }
 
 impl ReplicaSet {
-    /// Starts `copies` servers as [`Peer::start`] does, and waits until the replicas follow the primary.
-    pub(super) async fn start(program: &str, copies: usize) -> Result<Self> {
-        let mut set = Self { primary: Peer::start(program).await?, replicas: Vec::new() };
+    /// Starts `copies` servers as [`Peer::start_with`] does, and waits until the replicas follow the primary.
+    pub(super) async fn start_with(
+        program: &str,
+        copies: usize,
+        flags: &[&str],
+        variables: &[(&str, PathBuf)],
+    ) -> Result<Self> {
+        let start = || Peer::start_with(program, flags, variables);
+        let mut set = Self { primary: start().await?, replicas: Vec::new() };
         let mut follow = redis::cmd("SLAVEOF");
         follow.arg(set.primary.address.ip().to_string()).arg(set.primary.address.port());
         for _ in 1..copies {
-            let replica = Peer::start(program).await?;
+            let replica = start().await?;
             follow.exec_async(&mut connect_to(replica.address, 0).await?).await?;
             set.replicas.push(replica);
         }

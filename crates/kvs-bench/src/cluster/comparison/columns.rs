@@ -137,8 +137,13 @@ impl Column {
 
     /// Starts the servers on empty directories. Only kvs gets `flags`.
     pub(super) async fn start(self, options: &Options, flags: &[&str]) -> Result<Servers> {
+        self.start_with(options, Setup { flags, ..Setup::default() }).await
+    }
+
+    pub(super) async fn start_with(self, options: &Options, setup: Setup<'_>) -> Result<Servers> {
+        let Setup { flags, peer_flags, variables } = setup;
         if let Some(peer) = self.peer() {
-            let set = ReplicaSet::start(peer, self.nodes()).await?;
+            let set = ReplicaSet::start_with(peer, self.nodes(), peer_flags, variables).await?;
             let addresses = vec![set.primary.address];
             return Ok(Servers {
                 addresses,
@@ -152,7 +157,11 @@ impl Column {
             Self::TwoThreads => 2,
             _ => process::cores(),
         };
-        let program = Program { threads: Some(threads), ..Program::at(self.kvs(options)?) };
+        let program = Program {
+            path: self.kvs(options)?,
+            threads: Some(threads),
+            variables: variables.into(),
+        };
         // Nodes read the key when they start, so the file need not outlive this function.
         let key_file = NamedTempFile::new()?;
         fs::write(&key_file, CLUSTER_KEY)?;
@@ -174,6 +183,15 @@ impl fmt::Display for Column {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
     }
+}
+
+/// What a row adds to the commands that start its servers.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Setup<'a> {
+    /// The flags of kvs.
+    pub(super) flags: &'a [&'a str],
+    pub(super) peer_flags: &'a [&'a str],
+    pub(super) variables: &'a [(&'static str, PathBuf)],
 }
 
 /// The servers of a column, which are killed on drop.

@@ -5,6 +5,7 @@
 
 mod builds;
 mod bullmq;
+mod cold;
 mod columns;
 mod commands;
 mod embedded;
@@ -12,6 +13,7 @@ mod options;
 mod owners;
 mod rows;
 mod scale;
+mod slow_disk;
 mod table;
 mod workloads;
 
@@ -107,6 +109,7 @@ async fn cell(row: Row, column: Column, options: &Options) -> Result<Vec<Figure>
         Row::Bullmq => bullmq::measure(&column.start(options, &[]).await?),
         Row::Embedded => embedded::measure(column, options),
         Row::Scale => scale::measure(column, options).await,
+        Row::Cold => cold::measure(column, options).await,
         _ => commands::cost(row, column, options).await,
     }
 }

@@ -55,6 +55,8 @@ pub(crate) enum Row {
     Embedded,
     /// SET and GET with millions of keys.
     Scale,
+    /// Strings, a sorted set and a board that exceed the cache, on a disk that takes 1 ms for a read.
+    Cold,
     /// PING, which shows the cost of the sockets and the protocol.
     Ping,
     /// SADD of a new member to one set.
@@ -101,6 +103,9 @@ impl Row {
             Self::Bullmq => is_one || matches!(column, Column::Valkey | Column::Redis),
             Self::Embedded => is_one,
             Self::Scale => is_one || column == Column::Kvrocks,
+            Self::Cold => {
+                is_one || matches!(column, Column::Kvrocks | Column::Three | Column::BaselineThree)
+            }
             _ => true,
         }
     }

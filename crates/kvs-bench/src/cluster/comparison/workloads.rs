@@ -113,7 +113,12 @@ impl Workload {
                 let wallets = ("", "SET {key} 1000000000000;", FEEDS);
                 Self { http: Some(PURCHASE), depth: 1, ..new("", FEEDS, vec![wallets]) }
             }
-            Row::RoundTrips | Row::Bullmq | Row::Latency | Row::Embedded | Row::Scale => {
+            Row::RoundTrips
+            | Row::Bullmq
+            | Row::Latency
+            | Row::Embedded
+            | Row::Scale
+            | Row::Cold => {
                 return None;
             }
         })
