@@ -124,6 +124,67 @@ fn the_verifier_finds_damage_anywhere_in_a_cached_table() {
     }
 }
 
+/// Writes values that RocksDB keeps in a blob file. The last one is larger than a step of the verifier.
+fn write_blobs(engine: &dyn Engine) {
+    // The first pass turns blob files on.
+    engine.reclaim_space(&|| true).unwrap();
+    let mut writes = WriteSet::default();
+    for (n, bytes) in (0..40).map(|n| (n, 30_000)).chain([(40, 1_200_000)]) {
+        writes.stored(&[RowKind::Chunk as u8, n], Some(&payload::of(n.into(), bytes)));
+    }
+    engine.write(&writes, false, Wait::Allowed).and_then(|()| engine.flush()).unwrap();
+}
+
+#[test]
+fn the_verifier_finds_damage_anywhere_in_a_cached_blob_file() {
+    let dir = tempdir().unwrap();
+    let engine = &*ROCKSDB(dir.path()).unwrap();
+    write_blobs(engine);
+    assert_eq!(count(engine).unwrap(), 41);
+    let blobs = largest(dir.path(), &[".blob"]);
+    let bytes = size(&blobs);
+    // The headers of the file and of its first record, the values, and the footer.
+    for at in (0..70).chain((70..bytes).step_by(99_991)).chain(bytes - 34..bytes) {
+        flip(&blobs, at);
+        assert!(verify(engine).is_err_and(|it| it.is_damage()), "at {at}");
+        flip(&blobs, at);
+    }
+    assert!(verify(engine).unwrap() >= bytes);
+    truncate(&blobs, bytes - 1);
+    assert!(verify(engine).unwrap_err().is_damage());
+    fs::remove_file(blobs).unwrap();
+    assert!(verify(engine).unwrap_err().is_damage());
+}
+
+#[test]
+fn a_blob_file_that_is_replaced_during_a_verification_is_no_damage() {
+    let dir = tempdir().unwrap();
+    let engine = &*ROCKSDB(dir.path()).unwrap();
+    write_blobs(engine);
+    let (replaced, mut begun) = (largest(dir.path(), &[".blob"]), engine.verifier().unwrap());
+    assert!(begun.step().unwrap().is_some());
+    write_blobs(engine);
+    engine.compact().unwrap();
+    until_some("the file stays", || (!replaced.exists()).then_some(()));
+    finish(begun).unwrap();
+}
+
+#[test]
+fn a_damaged_blob_file_is_never_silent() {
+    let original = tempdir().unwrap();
+    write_blobs(&*ROCKSDB(original.path()).unwrap());
+    let delete: fn(&Path, u64) = |file, _| fs::remove_file(file).unwrap();
+    let damages = [(flip as fn(&Path, u64), 9), (flip, 50_000), (truncate, 50_000), (delete, 0)];
+    for (case, (damage, at)) in damages.into_iter().enumerate() {
+        let dir = copy_of(original.path());
+        damage(&largest(dir.path(), &[".blob"]), at);
+        match ROCKSDB(dir.path()) {
+            Ok(engine) => assert!(count(&*engine).unwrap_err().is_damage(), "case {case}"),
+            Err(error) => assert!(error.is_damage(), "case {case}: {error}"),
+        }
+    }
+}
+
 #[test]
 fn the_verifier_finds_damage_in_the_list_of_tables() {
     for (open, name) in [(ROCKSDB, "MANIFEST"), (ROCKSDB, "CURRENT"), (FJALL, "1/current")] {

@@ -122,7 +122,7 @@ mod engine {
     trait_items! { Engine {
         name, folder, get, write, scan, scan_all, sync, compact, can_bulk_load, bulk_load,
         scan_once, with_snapshot, sync_time, working_bytes, make_room, stats, expiry_horizon,
-        reclaim_space, compact_while, memory_use, verifier, flush,
+        reclaim_space, compact_while, memory_use, verifier, flush, allow_blob_files,
     } }
     variants! { EngineError { WouldBlock, Failed } }
     methods! { EngineError { into_damage, is_damage, read(&str), write(&str) } }
@@ -227,7 +227,7 @@ mod entity {
     fields! { Part { name, prefix, by, counts, in_turn, options } }
     fields! { Place { part, after } }
     methods! { Place { part, skip_databases } }
-    trait_items! { Ranks { rank, select, beyond } }
+    trait_items! { Ranks { rank, select, beyond, prefetch_rank } }
     fields! { Scanned(0) }
     methods! { Scope {
         add, dry_run(Vec<u8>, _), has_new_writes, is_empty, mark, new(Vec<u8>, _),

@@ -57,14 +57,7 @@ impl ExpiryHorizon {
 
     /// Lifts the limit of [`opening`](Self::opening), unless `engine` holds the state of a ring node or can't be read.
     pub(super) fn opened(&self, engine: &dyn Engine) {
-        let meta = RowKind::Meta as u8;
-        let range = (Bound::Included(vec![meta]), Bound::Excluded(vec![meta + 1]));
-        let mut is_node = false;
-        let scanned = engine.scan(&range, Order::Ascending, Wait::Allowed, &mut |_, _| {
-            is_node = true;
-            ControlFlow::Break(())
-        });
-        if scanned.is_ok() && !is_node {
+        if !may_belong_to_node(engine) {
             self.set_limit(None);
         }
     }
@@ -84,6 +77,18 @@ impl ExpiryHorizon {
         KINDS.iter().any(|kind| key.starts_with(&[*kind as u8]))
             && Envelope::decode(value).is_ok_and(|envelope| envelope.is_expired(|| self.time_ms()))
     }
+}
+
+/// Returns whether `engine` holds the state of a ring node, or can't be read.
+pub(super) fn may_belong_to_node(engine: &dyn Engine) -> bool {
+    let meta = RowKind::Meta as u8;
+    let range = (Bound::Included(vec![meta]), Bound::Excluded(vec![meta + 1]));
+    let mut is_node = false;
+    let scanned = engine.scan(&range, Order::Ascending, Wait::Allowed, &mut |_, _| {
+        is_node = true;
+        ControlFlow::Break(())
+    });
+    is_node || scanned.is_err()
 }
 
 impl Default for ExpiryHorizon {

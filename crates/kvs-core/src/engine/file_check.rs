@@ -79,6 +79,15 @@ pub(super) fn read_error(error: io::Error) -> EngineError {
     }
 }
 
+/// Converts the error of an engine that couldn't list its files.
+#[cfg(feature = "rocksdb")]
+pub(super) fn io_error(error: EngineError) -> io::Error {
+    match error {
+        EngineError::WouldBlock => ErrorKind::WouldBlock.into(),
+        EngineError::Failed { source, .. } => io::Error::other(source),
+    }
+}
+
 /// Converts the error of a read that keeps an engine from opening.
 pub(super) fn open_error(dir: &Folder, what: &str, error: io::Error) -> DbaError {
     match is_damage(&error) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EngineStats {
-    /// Size of the tables on disk, in bytes.
+    /// Size of the tables and their blob files on disk, in bytes.
     pub tables_bytes: Option<u64>,
     /// Size of the unflushed memtables, in bytes.
     pub write_buffer_bytes: Option<u64>,

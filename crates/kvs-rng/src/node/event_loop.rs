@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_core::Store;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::layouts::LayoutManager;
@@ -14,6 +15,7 @@ use super::release_check;
 use super::ring_clock::RingClock;
 use crate::bucket_store::BucketStores;
 use crate::identity::NodeId;
+use crate::layout::Level;
 use crate::membership::{Advert, Membership};
 use crate::peers::Layouts;
 use crate::transport::Transport;
@@ -29,7 +31,7 @@ pub(super) async fn run(
     layouts: Arc<LayoutManager>,
     bucket_stores: BucketStores,
     incarnations: Arc<PeerIncarnations>,
-    clock: Arc<RingClock>,
+    (clock, store): (Arc<RingClock>, Store),
 ) {
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -43,6 +45,9 @@ pub(super) async fn run(
         }
         let Some(layout) = layouts.current() else { continue };
         clock.note_members(layout.members().len());
+        if layout.level() >= Level::V5 {
+            store.allow_blob_files();
+        }
         if advertised != Some(layout.version()) {
             advertised = Some(layout.version());
             transport.set_protocol_min(release_check::protocol_min(&layout));

@@ -270,7 +270,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         layouts.clone(),
         bucket_stores.clone(),
         incarnations,
-        ring_clock.clone(),
+        (ring_clock.clone(), store.clone()),
     );
     let ring = Ring::new(coordinator.clone(), config.resolver.clone());
     background.extend([

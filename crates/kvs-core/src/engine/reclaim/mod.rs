@@ -19,7 +19,7 @@ use crate::format::stored_key::RowKind;
 use crate::scan::Order;
 
 /// The garbage ratio at which tables are compacted.
-const GARBAGE_SHARE_MIN: f64 = 1.0 / 3.0;
+pub(super) const GARBAGE_SHARE_MIN: f64 = 1.0 / 3.0;
 /// Garbage below this fraction (1/n) of a write buffer is not compacted.
 const BUFFER_PART_MIN: u64 = 16;
 /// A memtable that hardly grows is flushed once it has this many times that size.

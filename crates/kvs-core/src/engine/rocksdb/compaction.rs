@@ -1,12 +1,115 @@
-//! Splits a manual compaction into key ranges, because RocksDB can't cancel one.
+//! Manual compactions. They run in parts, which limits their temporary disk space, and can be cancelled.
 
-use rocksdb::LiveFile;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
 
-/// The approximate file bytes per range, which compact in seconds.
+use rocksdb::{BottommostLevelCompaction, DB, LiveFile};
+
+use super::{RocksDb, background_errors, blobs, check_damage, family, ffi};
+use crate::engine::{EngineError, EngineResult, Wait};
+use crate::format::stored_key::RowKind;
+
+/// The approximate table bytes per part.
 const PART_BYTES: usize = 256 << 20;
+/// How often a compaction asks whether it should continue.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Returns the end keys of a column family's ranges in order. The last is `None`, for unbounded.
-pub(super) fn ends(files: &[LiveFile], family: &str) -> Vec<Option<Vec<u8>>> {
+/// What a manual compaction is for.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose {
+    /// Merges all levels into the last one.
+    Merge,
+    /// Also rewrites the tables that are on the last level already.
+    Rewrite,
+    /// Also moves the live blobs out of the oldest blob files.
+    Relocate(Relocation),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Relocation {
+    /// The number of the newest blob file to empty.
+    pub(super) last_file: u64,
+    /// The size of the live blobs in these files.
+    pub(super) bytes: u64,
+}
+
+impl RocksDb {
+    /// Compacts the rows of a kind from `first` through `last`. Stops early once `proceed` returns false.
+    pub(super) fn compact_kind(
+        &self,
+        kind: RowKind,
+        [first, last]: [Option<&[u8]>; 2],
+        purpose: Purpose,
+        proceed: &dyn Fn() -> bool,
+    ) -> EngineResult<()> {
+        let db = self.database.to_write(Wait::Allowed, &self.dir)?;
+        // A cancellation would stop the other manual compactions too, and a relocation would turn off their filter.
+        let _only = loop {
+            match self.compacting.try_lock_for(POLL_INTERVAL) {
+                Some(guard) => break guard,
+                None if proceed() => {}
+                None => return Ok(()),
+            }
+        };
+        let failed_before = background_errors(db)?;
+        let ends = ends(&db.live_files().map_err(EngineError::read)?, kind.name());
+        let is_inside = |end: &&[u8]| first < Some(end) && last.is_none_or(|last| *end < last);
+        let inner = ends.iter().map(Vec::as_slice).filter(is_inside).map(Some);
+        let bounds = Vec::from_iter([first].into_iter().chain(inner).chain([last]));
+        if let Purpose::Relocate(relocation) = purpose {
+            self.database.blobs.set_relocating_bytes(relocation.bytes.max(1));
+        }
+        let mut parts = bounds.array_windows().take_while(|_| proceed());
+        let compacted = parts.try_for_each(|part| compact_part(db, kind, *part, purpose, proceed));
+        self.database.blobs.set_relocating_bytes(0);
+        compacted?;
+        // A manual compaction doesn't return errors.
+        check_damage(db)?;
+        match background_errors(db)? > failed_before {
+            true => Err(EngineError::read("a flush or compaction failed; see RocksDB's LOG file")),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Compacts on another thread, and cancels that once `proceed` returns false. Even a small table can refer to many blobs.
+fn compact_part(
+    db: &DB,
+    kind: RowKind,
+    keys: [Option<&[u8]>; 2],
+    purpose: Purpose,
+    proceed: &dyn Fn() -> bool,
+) -> EngineResult<()> {
+    let family = family(db, &[kind as u8])?;
+    let (last_level, relocated_share) = match purpose {
+        Purpose::Merge => (BottommostLevelCompaction::IfHaveCompactionFilter, 0.0),
+        Purpose::Rewrite => (BottommostLevelCompaction::ForceOptimized, 0.0),
+        Purpose::Relocate(Relocation { last_file, .. }) => {
+            let share = blobs::share_through(&blobs::list(db, kind)?, last_file);
+            let Some(share) = share else { return Ok(()) };
+            (BottommostLevelCompaction::ForceOptimized, share)
+        }
+    };
+    let (running, finished) = mpsc::channel::<()>();
+    let compact = move || {
+        ffi::compact_range(db, family, keys, last_level, relocated_share);
+        drop(running);
+    };
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().name("rocksdb-compact".to_owned());
+        thread.spawn_scoped(scope, compact).map_err(EngineError::read)?;
+        while finished.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            if !proceed() {
+                ffi::cancel_manual_compactions(db);
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Returns the keys that divide a column family into parts, in order.
+fn ends(files: &[LiveFile], family: &str) -> Vec<Vec<u8>> {
     // Level-0 files span the whole key space, so they don't help to split it.
     let is_sorted = |file: &&LiveFile| file.column_family_name == family && file.level > 0;
     let mut files: Vec<&LiveFile> = files.iter().filter(is_sorted).collect();
@@ -15,13 +118,11 @@ pub(super) fn ends(files: &[LiveFile], family: &str) -> Vec<Option<Vec<u8>>> {
     for file in files {
         bytes += file.size;
         if bytes >= PART_BYTES {
-            // End just after the file, so that it falls into one range only.
-            ends.push(file.end_key.as_ref().map(|key| [key.as_slice(), &[0]].concat()));
+            // End just after the file, so that it falls into one part only.
+            ends.extend(file.end_key.as_ref().map(|key| [key.as_slice(), &[0]].concat()));
             bytes = 0;
         }
     }
-    ends.retain(Option::is_some);
-    ends.push(None);
     ends
 }
 
@@ -52,7 +153,7 @@ mod tests {
             file("records", 5, "c", half),
             file("other", 6, "a", PART_BYTES),
         ];
-        assert_eq!(ends(&files, "records"), [Some(b"c\0".to_vec()), None]);
-        assert_eq!(ends(&files, "nothing"), [None]);
+        assert_eq!(ends(&files, "records"), [b"c\0"]);
+        assert!(ends(&files, "nothing").is_empty());
     }
 }

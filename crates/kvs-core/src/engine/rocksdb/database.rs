@@ -23,7 +23,8 @@ use rocksdb::{
     ErrorKind, Options,
 };
 
-use super::{logs, manifest};
+use super::blobs::BlobState;
+use super::{ffi, logs, manifest};
 use crate::data_dir::Folder;
 use crate::engine::file_check::reopen_error;
 use crate::engine::{EngineError, EngineResult, ExpiryHorizon, Wait, expiry};
@@ -37,6 +38,7 @@ pub(super) struct Database {
     readable: Mutex<Option<Arc<DB>>>,
     options: Options,
     pub(super) horizon: ExpiryHorizon,
+    pub(super) blobs: Arc<BlobState>,
     /// Serializes opening for writing.
     opening: Mutex<()>,
 }
@@ -60,29 +62,31 @@ impl Deref for ReadHandle<'_> {
 
 impl Database {
     pub(super) fn open(options: Options, horizon: ExpiryHorizon, dir: &Folder) -> Result<Self> {
-        match open(options.clone(), &horizon, dir) {
-            Ok(db) => Ok(Self::new(Some(db), None, options, horizon)),
+        let mut database = Self::closed(options, horizon);
+        match database.open_to_write(dir) {
+            Ok(db) => database.writable = Arc::new(db).into(),
             Err(DbaError::DiskFull { .. }) if !dir.is_new() => {
-                let db = open_to_read(&mut options.clone(), dir)?;
-                Ok(Self::new(None, Some(db), options, horizon))
+                let db = open_to_read(&mut database.options.clone(), dir)?;
+                database.readable = Some(Arc::new(db)).into();
             }
-            Err(error) => Err(error),
+            Err(error) => return Err(error),
+        }
+        Ok(database)
+    }
+
+    fn closed(options: Options, horizon: ExpiryHorizon) -> Self {
+        Self {
+            writable: OnceLock::new(),
+            readable: Mutex::default(),
+            options,
+            horizon,
+            blobs: Arc::default(),
+            opening: Mutex::default(),
         }
     }
 
-    fn new(
-        writable: Option<DB>,
-        readable: Option<DB>,
-        options: Options,
-        horizon: ExpiryHorizon,
-    ) -> Self {
-        Self {
-            writable: writable.map(Arc::new).map_or_else(OnceLock::new, OnceLock::from),
-            readable: Mutex::new(readable.map(Arc::new)),
-            options,
-            horizon,
-            opening: Mutex::default(),
-        }
+    fn open_to_write(&self, dir: &Folder) -> Result<DB> {
+        open(self.options.clone(), dir, |options| families(options, &self.horizon, &self.blobs))
     }
 
     /// Returns the writable handle, or `None` while the database is read-only.
@@ -116,7 +120,7 @@ impl Database {
         wait.may_block()?;
         let _opening = self.opening.lock();
         if self.writable().is_none() {
-            let db = open(self.options.clone(), &self.horizon, dir).map_err(reopen_error)?;
+            let db = self.open_to_write(dir).map_err(reopen_error)?;
             // Can't fail, because `opening` is held.
             let _ = self.writable.set(Arc::new(db));
             let readable = self.readable.lock().take();
@@ -132,7 +136,11 @@ impl Database {
 }
 
 /// Opens the database for writing, unless synced writes are missing.
-fn open(mut options: Options, horizon: &ExpiryHorizon, dir: &Folder) -> Result<DB> {
+fn open(
+    mut options: Options,
+    dir: &Folder,
+    families: impl Fn(&Options) -> Vec<ColumnFamilyDescriptor>,
+) -> Result<DB> {
     let problem = |error| cannot_open(dir, error);
     let data = dir.data();
     if !dir.is_new() {
@@ -145,11 +153,11 @@ fn open(mut options: Options, horizon: &ExpiryHorizon, dir: &Folder) -> Result<D
     }
     options.set_wal_recovery_mode(DBRecoveryMode::AbsoluteConsistency);
     options.set_track_and_verify_wals_in_manifest(true);
-    let opened = match DB::open_cf_descriptors(&options, data, families(&options, horizon)) {
+    let opened = match DB::open_cf_descriptors(&options, data, families(&options)) {
         Err(error) if lacks_logs(&error) => {
             skip_damage(&mut options, dir)?;
             options.set_track_and_verify_wals_in_manifest(false);
-            DB::open_cf_descriptors(&options, data, families(&options, horizon))
+            DB::open_cf_descriptors(&options, data, families(&options))
         }
         Err(error) if error.kind() == ErrorKind::Corruption => {
             // Check read-only first, because opening for writing discards everything after the corruption.
@@ -158,7 +166,7 @@ fn open(mut options: Options, horizon: &ExpiryHorizon, dir: &Folder) -> Result<D
             if dir.knows_synced() {
                 dir.breaks_off(&error);
             }
-            DB::open_cf_descriptors(&options, data, families(&options, horizon))
+            DB::open_cf_descriptors(&options, data, families(&options))
         }
         opened => opened,
     };
@@ -173,7 +181,7 @@ fn open(mut options: Options, horizon: &ExpiryHorizon, dir: &Folder) -> Result<D
 /// worked in `options`.
 fn open_to_read(options: &mut Options, dir: &Folder) -> Result<DB> {
     let open = |options: &Options| {
-        let families = families(options, &ExpiryHorizon::opening());
+        let families = families(options, &ExpiryHorizon::opening(), &Arc::default());
         DB::open_cf_descriptors_read_only(options, dir.data(), families, false)
     };
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
@@ -199,7 +207,11 @@ fn skip_damage(options: &mut Options, dir: &Folder) -> Result<()> {
 
 /// Returns a column family for each row kind, and the mandatory empty default one. With its own options, the default
 /// family would make RocksDB wait for 64 MiB of free space before it resumes after a full disk.
-fn families(options: &Options, horizon: &ExpiryHorizon) -> Vec<ColumnFamilyDescriptor> {
+fn families(
+    options: &Options,
+    horizon: &ExpiryHorizon,
+    blobs: &Arc<BlobState>,
+) -> Vec<ColumnFamilyDescriptor> {
     let names = RowKind::ALL.map(RowKind::name).into_iter().chain([DEFAULT_COLUMN_FAMILY_NAME]);
     let family = |name| {
         let mut options = options.clone();
@@ -207,17 +219,21 @@ fn families(options: &Options, horizon: &ExpiryHorizon) -> Vec<ColumnFamilyDescr
             options = for_logs(&mut options).unwrap_or(options);
         }
         if expiry::KINDS.iter().any(|kind| kind.name() == name) {
-            let horizon = horizon.clone();
-            options.set_compaction_filter("expired", move |_level, key: &[u8], value: &[u8]| {
-                match horizon.may_drop(key, value) {
-                    true => CompactionDecision::Remove,
-                    false => CompactionDecision::Keep,
-                }
-            });
+            drop_expired_rows(&mut options, horizon.clone(), blobs.clone());
         }
         ColumnFamilyDescriptor::new(name, options)
     };
     names.map(family).collect()
+}
+
+fn drop_expired_rows(options: &mut Options, horizon: ExpiryHorizon, blobs: Arc<BlobState>) {
+    ffi::set_filter_factory(options, move |is_manual| {
+        let horizon = blobs.allows_filter(is_manual).then(|| horizon.clone())?;
+        Some(move |_level, key: &[u8], value: &[u8]| match horizon.may_drop(key, value) {
+            true => CompactionDecision::Remove,
+            false => CompactionDecision::Keep,
+        })
+    });
 }
 
 /// Makes the memtable remember its last insert position for each bucket's log. The keys of a log share six bytes and
@@ -253,9 +269,9 @@ pub(super) fn is_unreadable(error: &rocksdb::Error) -> bool {
     error.kind() == ErrorKind::Corruption || causes.iter().any(|it| error.as_ref().contains(it))
 }
 
-/// Returns whether a write was refused because a compaction couldn't read a table. RocksDB repeats the compaction's error.
+/// Returns whether a write was refused because a compaction couldn't read a table or a blob. RocksDB repeats the compaction's error.
 pub(super) fn blames_table(error: &rocksdb::Error) -> bool {
-    is_unreadable(error) && error.as_ref().contains(".sst")
+    is_unreadable(error) && [".sst", ".blob"].iter().any(|it| error.as_ref().contains(it))
 }
 
 /// Returns whether opening failed because a closed log is missing or shorter than its synced length, which RocksDB
@@ -284,7 +300,8 @@ mod tests {
         let options = Tuning::default().options();
         // Simulates a full disk.
         let readable = open_to_read(&mut options.clone(), &dir).unwrap();
-        let database = Database::new(None, Some(readable), options, ExpiryHorizon::default());
+        let database = Database::closed(options, ExpiryHorizon::default());
+        *database.readable.lock() = Some(Arc::new(readable));
         let ReadHandle::Readable(reading) = database.to_read().unwrap() else {
             panic!("already writable")
         };

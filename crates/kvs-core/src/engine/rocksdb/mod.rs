@@ -5,12 +5,14 @@
 //! while such reads have been fast, as they are from the page cache (`read_latency`). A write blocks only if it is synced,
 //! during a manual flush, or while RocksDB is stalling writers.
 //!
-//! `database` handles opening and recovery, `bulk` SST ingestion, and `filters` the layout of filters and indexes.
-//! `manifest` and `table` verify those files.
+//! `database` handles opening and recovery, `bulk` SST ingestion, `blobs` large values, and `filters` the layout of filters
+//! and indexes. `manifest` and `table` verify those files.
 
+mod blobs;
 mod bulk;
 mod compaction;
 mod database;
+mod ffi;
 mod filters;
 mod logs;
 mod manifest;
@@ -26,13 +28,14 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread::available_parallelism;
 
+use parking_lot::Mutex;
 use rocksdb::statistics::StatsLevel;
 use rocksdb::{
     Cache, ColumnFamily, DB, DBCompressionType, DBRawIterator, ErrorKind, Options, ReadOptions,
     ReadTier, WriteBatch, WriteOptions, properties,
 };
 
-use super::file_check::FileChecks;
+use super::file_check::{FileChecks, io_error};
 use super::read_latency::ReadLatency;
 use super::reclaim::{Lsm, Reclaimer};
 use super::volume::{Directory, Volume};
@@ -45,10 +48,12 @@ use crate::data_dir::Folder;
 use crate::data_dir::space::{DiskReserve, LARGE_BUFFER_BYTES, is_disk_full};
 use crate::data_dir::sync_position::Synced;
 use crate::env::open_files_max;
-use crate::error::{Outcome, Result};
+use crate::error::Result;
 use crate::format::stored_key::RowKind;
 use crate::scan::{Order, Range, half_open};
+use blobs::{BlobCheck, Usage};
 use bulk::BulkLoader;
+use compaction::Purpose;
 use database::Database;
 use filters::Filters;
 use manifest::Manifest;
@@ -101,7 +106,8 @@ impl Tuning {
     pub fn options(&self) -> Options {
         let mut blocks = filters::table_format(filters::needs_partitions(self.block_cache_bytes));
         // The cache's shards have at least 32 MiB, so they hold whole filters too.
-        blocks.set_block_cache(&Cache::new_hyper_clock_cache(self.block_cache_bytes, 0));
+        let cache = Cache::new_hyper_clock_cache(self.block_cache_bytes, 0);
+        blocks.set_block_cache(&cache);
         blocks.set_pin_top_level_index_and_filter(true);
         blocks.set_cache_index_and_filter_blocks(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
@@ -119,6 +125,8 @@ impl Tuning {
         let table_bytes = (self.write_buffer_bytes as u64 / 2).max(TABLE_BYTES_MIN);
         options.set_target_file_size_base(table_bytes);
         options.set_max_bytes_for_level_base(table_bytes);
+        blobs::configure(&mut options, &cache);
+        options.set_blob_file_size(table_bytes);
         // Most lookups miss the memtable, so a bloom filter pays off. The filters of all column families, even empty
         // ones, count towards the size above.
         options.set_memtable_prefix_bloom_ratio(0.02);
@@ -164,6 +172,8 @@ pub struct RocksDb {
     is_full: AtomicBool,
     /// The number of running manual flushes. They sync the manifest while they hold up all writers.
     flushes: AtomicU32,
+    /// Serializes manual compactions.
+    compacting: Mutex<()>,
     manifest_synced: Synced,
     // Dropped last, so that the directory lock is held until the database is closed.
     dir: Folder,
@@ -227,11 +237,12 @@ impl RocksDb {
             working_bytes,
             is_full: AtomicBool::new(false),
             flushes: AtomicU32::new(0),
+            compacting: Mutex::default(),
             manifest_synced: Synced::of(dir.data()),
             dir,
         };
         engine.note_manifest();
-        engine.adapt_filters();
+        engine.adapt_to_size();
         Ok(engine)
     }
 
@@ -240,21 +251,34 @@ impl RocksDb {
     }
 
     fn file_checks(&self) -> io::Result<FileChecks> {
-        let (db, data) = (self.database.downgrade(), self.dir.data());
-        let files = db.upgrade().map(|db| db.live_files()).transpose().map_err(io::Error::other)?;
+        let (handle, data) = (self.database.downgrade(), self.dir.data());
         let mut checks: FileChecks = vec![Box::new(Manifest::current(data)?)];
-        for file in files.into_iter().flatten() {
-            checks.push(Box::new(TableCheck::new(db.clone(), data, file)));
+        let Some(db) = handle.upgrade() else { return Ok(checks) };
+        for file in db.live_files().map_err(io::Error::other)? {
+            checks.push(Box::new(TableCheck::new(handle.clone(), data, file)));
+        }
+        for kind in RowKind::ALL {
+            checks.extend(BlobCheck::all(&db, data, kind).map_err(io_error)?);
         }
         Ok(checks)
     }
 
-    fn adapt_filters(&self) {
-        if let Some(db) = self.database.writable()
-            && let Some(tables_bytes) = self.stats().tables_bytes
-            && let Err(EngineError::Failed { source, .. }) = self.filters.adapt(db, tables_bytes)
-        {
+    fn adapt_to_size(&self) {
+        let Some(db) = self.database.writable() else { return };
+        let adapt = || {
+            self.database.blobs.measure(db)?;
+            self.filters.adapt(db, Usage::of(db, &RowKind::ALL)?.table_bytes)
+        };
+        if let Err(EngineError::Failed { source, .. }) = adapt() {
             tracing::warn!(error = %source, "can't adapt RocksDB's filters to its size; will retry");
+        }
+    }
+
+    fn enable_blob_files(&self) {
+        if let Some(db) = self.database.writable()
+            && let Err(EngineError::Failed { source, .. }) = self.database.blobs.enable(self, db)
+        {
+            tracing::warn!(error = %source, "can't turn on RocksDB's blob files; will retry");
         }
     }
 
@@ -455,7 +479,7 @@ impl Engine for RocksDb {
     }
 
     fn working_bytes(&self) -> u64 {
-        self.working_bytes
+        self.working_bytes + self.database.blobs.relocating_bytes()
     }
 
     fn stats(&self) -> EngineStats {
@@ -481,14 +505,20 @@ impl Engine for RocksDb {
         self.flush_all()
     }
 
+    fn allow_blob_files(&self) {
+        self.database.blobs.allow();
+    }
+
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         Some(&self.database.horizon)
     }
 
     fn reclaim_space(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
         self.note_manifest();
-        self.adapt_filters();
+        self.enable_blob_files();
+        self.adapt_to_size();
         self.reclaimer.pass(self, proceed)?;
+        self.reclaim_blobs(proceed)?;
         self.release_logs()
     }
 
@@ -497,29 +527,11 @@ impl Engine for RocksDb {
     }
 
     fn compact_while(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
-        let db = self.database.to_write(Wait::Allowed, &self.dir)?;
-        let failed_before = background_errors(db)?;
-        let files = db.live_files().map_err(EngineError::read)?;
+        self.enable_blob_files();
         for kind in RowKind::ALL {
-            let family = family(db, &[kind as u8])?;
-            let mut start = None;
-            for end in compaction::ends(&files, kind.name()) {
-                if !proceed() {
-                    return Ok(());
-                }
-                db.compact_range_cf(family, start.as_ref(), end.as_ref());
-                start = end;
-            }
+            self.compact_kind(kind, [None, None], Purpose::Merge, proceed)?;
         }
-        // `compact_range_cf` doesn't return errors.
-        check_damage(db)?;
-        if background_errors(db)? > failed_before {
-            return Err(EngineError::Failed {
-                outcome: Outcome::NotApplied,
-                source: "a flush or compaction failed; see RocksDB's LOG file".into(),
-            });
-        }
-        Ok(())
+        self.purge_blobs(proceed)
     }
 }
 
@@ -536,6 +548,7 @@ fn background_jobs(cores: usize, cache_bytes: usize, disk_bytes: u64) -> u64 {
 fn bound_compactions(options: &mut Options, write_buffer_bytes: usize) {
     let buffers = |count: usize| count * write_buffer_bytes;
     options.set_target_file_size_base(buffers(1) as u64);
+    options.set_blob_file_size(buffers(1) as u64);
     options.set_max_bytes_for_level_base(buffers(4) as u64);
     // RocksDB may expand a compaction to twice this size.
     options.set_max_compaction_bytes(buffers(6) as u64);

@@ -3,9 +3,11 @@
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering::Relaxed;
 
-use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile, properties};
+use rocksdb::{LiveFile, properties};
 
-use super::{RocksDb, check_damage, compaction, failed, family, logs};
+use super::blobs::Usage;
+use super::compaction::Purpose;
+use super::{RocksDb, failed, family, logs};
 use crate::engine::reclaim::{Candidate, KeyRange, Lsm, Table};
 use crate::engine::{Engine, EngineError, EngineResult};
 use crate::format::stored_key::RowKind;
@@ -29,8 +31,11 @@ impl Lsm for RocksDb {
         let Some(db) = self.database.writable() else { return Ok(Vec::new()) };
         let files = db.live_files().map_err(EngineError::read)?;
         let files = files.into_iter().filter(|file| file.column_family_name == kind.name());
+        let usage = Usage::of(db, &[kind])?;
+        // RocksDB doesn't say how many blobs each table refers to, so they are divided in proportion.
+        let blob_ratio = usage.live_bytes() as f64 / usage.table_bytes.max(1) as f64;
         let mut tables: Vec<_> =
-            files.filter_map(|file| Some((file.level, table(file)?))).collect();
+            files.filter_map(|file| Some((file.level, table(file, blob_ratio)?))).collect();
         tables.sort_by_key(|(level, table)| (*level, Reverse(table.id)));
         Ok(tables.into_iter().map(|(_, table)| table).collect())
     }
@@ -55,19 +60,8 @@ impl Lsm for RocksDb {
         candidate: &Candidate,
         proceed: &dyn Fn() -> bool,
     ) -> EngineResult<()> {
-        let Some(db) = self.database.writable() else { return Ok(()) };
-        let (family, KeyRange { first, last }) = (family(db, &[kind as u8])?, &candidate.keys);
-        let mut options = CompactOptions::default();
-        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
-        let files = db.live_files().map_err(EngineError::read)?;
-        let ends = compaction::ends(&files, kind.name()).into_iter().flatten();
-        let ends = ends.filter(|end| first < end && end < last).chain([last.clone()]);
-        let mut start = first.clone();
-        for end in ends.take_while(|_| proceed()) {
-            db.compact_range_cf_opt(family, Some(&start), Some(&end), &options);
-            start = end;
-        }
-        check_damage(db)
+        let KeyRange { first, last } = &candidate.keys;
+        self.compact_kind(kind, [Some(first), Some(last)], Purpose::Rewrite, proceed)
     }
 
     fn flush_all(&self) -> EngineResult<()> {
@@ -82,13 +76,13 @@ impl Lsm for RocksDb {
     }
 }
 
-/// Describes the table in a file named like `/000123.sst`.
-fn table(file: LiveFile) -> Option<Table> {
+/// Describes the table in a file named like `/000123.sst`, with `blob_ratio` bytes of blobs for each of its own.
+fn table(file: LiveFile, blob_ratio: f64) -> Option<Table> {
     let bytes = file.size as u64;
     Some(Table {
         id: file.name.trim_start_matches('/').strip_suffix(".sst")?.parse().ok()?,
         keys: KeyRange { first: file.start_key?, last: file.end_key? },
-        bytes,
+        bytes: bytes + (bytes as f64 * blob_ratio) as u64,
         rows: if file.num_entries == 0 { bytes / ROW_BYTES } else { file.num_entries },
         tombstones: file.num_deletions,
     })

@@ -6,6 +6,7 @@ use rocksdb::properties::{self, PropName};
 use rocksdb::statistics::Ticker;
 use rocksdb::{DB, Options};
 
+use super::blobs::Usage;
 use crate::engine::EngineStats;
 use crate::format::stored_key::RowKind;
 
@@ -22,7 +23,9 @@ pub(super) fn of(db: &DB, counts: Option<&Options>) -> EngineStats {
     let is_stopped = property(properties::IS_WRITE_STOPPED).map(|stopped| stopped > 0);
     let is_slowed = property(properties::ACTUAL_DELAYED_WRITE_RATE).map(|rate| rate > 0);
     EngineStats {
-        tables_bytes: sum(properties::LIVE_SST_FILES_SIZE),
+        tables_bytes: Usage::of(db, &RowKind::ALL)
+            .ok()
+            .map(|usage| usage.table_bytes + usage.blob_bytes),
         write_buffer_bytes: sum(properties::CUR_SIZE_ALL_MEM_TABLES),
         cache_bytes: property(properties::BLOCK_CACHE_USAGE),
         cache_hits: count(Ticker::BlockCacheHit),

@@ -112,7 +112,7 @@ fn tables_get_partitions_once_whole_filters_outgrow_their_part_of_the_cache() {
         let database = db.database.writable().unwrap();
         let partitions = filters::table_property(database, "# index partitions").unwrap();
         assert_eq!(partitions > 0, is_partitioned);
-        db.adapt_filters();
+        db.adapt_to_size();
     }
     assert!(get(&db, &key(1_000)).unwrap().is_some() && get(&db, &key(1_001)).unwrap().is_none());
 }

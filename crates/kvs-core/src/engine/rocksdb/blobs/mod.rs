@@ -1,0 +1,155 @@
+//! Keeps large values in blob files, so that a compaction rewrites only their keys.
+//!
+//! RocksDB sizes its levels by the tables alone, so one table may refer to gigabytes of blobs. Two of its defaults would make
+//! each compaction of that table cost as much as those blobs:
+//!
+//! - Its garbage collection relocates a fixed share of the blobs, however few are garbage. That stays off, and `gc`
+//!   decides when to relocate.
+//! - It reads every blob to show it to the compaction filter. So with many blobs, only manual compactions drop expired
+//!   rows. The [`Reclaimer`](crate::engine::reclaim::Reclaimer) starts those.
+//!
+//! A ring writes blob files from feature level 5 on. An engine doesn't know the level while it opens, so it always starts
+//! without them. `check` verifies a blob file.
+
+mod check;
+mod gc;
+#[cfg(test)]
+mod tests;
+
+use std::ffi::CStr;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use rocksdb::{Cache, DB, DBCompressionType, Options, properties};
+
+use super::family;
+use crate::engine::{Engine, EngineError, EngineResult, expiry};
+use crate::format::stored_key::RowKind;
+pub(super) use check::BlobCheck;
+pub(super) use gc::share_through;
+
+/// Smaller values stay in the tables, where a scan reads them sequentially.
+const VALUE_BYTES_MIN: u64 = 16 << 10;
+/// Automatic compactions drop expired rows while the kinds that expire have at most this many bytes of blobs.
+const FILTERED_BYTES_MAX: u64 = 16 << 20;
+
+/// Sets the options of blob files, without turning them on. Their values share `cache` with the blocks.
+pub(super) fn configure(options: &mut Options, cache: &Cache) {
+    options.set_min_blob_size(VALUE_BYTES_MIN);
+    options.set_blob_compression_type(DBCompressionType::Lz4);
+    options.set_blob_cache(cache);
+}
+
+/// The state that the engine shares with its compaction filters.
+#[derive(Default)]
+pub(super) struct BlobState {
+    /// Whether the ring's level includes blob files.
+    is_allowed: AtomicBool,
+    is_enabled: AtomicBool,
+    /// Whether there were few blobs at the last [measurement](Self::measure).
+    are_few: AtomicBool,
+    /// The live bytes that the running compaction may relocate.
+    relocating_bytes: AtomicU64,
+}
+
+impl BlobState {
+    pub(super) fn allow(&self) {
+        self.is_allowed.store(true, Relaxed);
+    }
+
+    /// Turns blob files on, unless the `engine` of `db` belongs to a node that hasn't allowed them.
+    pub(super) fn enable(&self, engine: &dyn Engine, db: &DB) -> EngineResult<()> {
+        let is_allowed = || self.is_allowed.load(Relaxed) || !expiry::may_belong_to_node(engine);
+        if self.is_enabled.load(Relaxed) || !is_allowed() {
+            return Ok(());
+        }
+        // Log entries are trimmed by range tombstones, usually before a compaction has rewritten them.
+        for kind in RowKind::ALL.into_iter().filter(|kind| *kind != RowKind::Log) {
+            db.set_options_cf(family(db, &[kind as u8])?, &[("enable_blob_files", "true")])
+                .map_err(EngineError::read)?;
+        }
+        self.is_enabled.store(true, Relaxed);
+        Ok(())
+    }
+
+    /// Returns whether a compaction should drop expired rows, and therefore read each blob that it meets.
+    pub(super) fn allows_filter(&self, is_manual: bool) -> bool {
+        self.are_few.load(Relaxed) || is_manual && self.relocating_bytes() == 0
+    }
+
+    pub(super) fn relocating_bytes(&self) -> u64 {
+        self.relocating_bytes.load(Relaxed)
+    }
+
+    pub(super) fn set_relocating_bytes(&self, bytes: u64) {
+        self.relocating_bytes.store(bytes, Relaxed);
+    }
+
+    pub(super) fn measure(&self, db: &DB) -> EngineResult<()> {
+        let bytes = Usage::of(db, &expiry::KINDS)?.live_bytes();
+        self.are_few.store(bytes <= FILTERED_BYTES_MAX, Relaxed);
+        Ok(())
+    }
+}
+
+/// The sizes of live files. A blob counts as garbage once a compaction has dropped its key.
+pub(super) struct Usage {
+    pub(super) table_bytes: u64,
+    pub(super) blob_bytes: u64,
+    garbage_bytes: u64,
+    blob_files: u64,
+}
+
+impl Usage {
+    /// Returns the sums over the column families of `kinds`.
+    pub(super) fn of(db: &DB, kinds: &[RowKind]) -> EngineResult<Self> {
+        let read = |name: &CStr| -> EngineResult<u64> {
+            let of_kind = |kind: &RowKind| {
+                let value = db.property_int_value_cf(family(db, &[*kind as u8])?, name);
+                Ok(value.map_err(EngineError::read)?.unwrap_or(0))
+            };
+            kinds.iter().map(of_kind).sum()
+        };
+        Ok(Self {
+            table_bytes: read(properties::LIVE_SST_FILES_SIZE)?,
+            blob_bytes: read(c"rocksdb.live-blob-file-size")?,
+            garbage_bytes: read(c"rocksdb.live-blob-file-garbage-size")?,
+            blob_files: read(c"rocksdb.num-blob-files")?,
+        })
+    }
+
+    pub(super) fn live_bytes(&self) -> u64 {
+        self.blob_bytes.saturating_sub(self.garbage_bytes)
+    }
+}
+
+/// A live blob file.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BlobFile {
+    /// Newer files have higher numbers.
+    number: u64,
+    /// The size of its records.
+    bytes: u64,
+    garbage_bytes: u64,
+}
+
+/// Returns the blob files of a kind, the oldest first. The C API lists them only in a property's text.
+pub(super) fn list(db: &DB, kind: RowKind) -> EngineResult<Vec<BlobFile>> {
+    let family = family(db, &[kind as u8])?;
+    if Usage::of(db, &[kind])?.blob_files == 0 {
+        return Ok(Vec::new());
+    }
+    let text = db.property_value_cf(family, properties::SSTABLES).map_err(EngineError::read)?;
+    let parse = |line: &str| {
+        let field = |name| line.split_once(name)?.1.split_whitespace().next()?.parse().ok();
+        Some(BlobFile {
+            number: field("blob_file_number:")?,
+            bytes: field("total_blob_bytes:")?,
+            garbage_bytes: field("garbage_blob_bytes:")?,
+        })
+    };
+    let text = text.unwrap_or_default();
+    let lines = text.lines().filter(|line| line.starts_with("blob_file_number:"));
+    let files: Option<_> = lines.map(parse).collect();
+    files.ok_or_else(|| EngineError::read("can't parse RocksDB's list of blob files"))
+}

@@ -1,0 +1,166 @@
+//! Tests that large values are written once, and that their space is still reclaimed.
+
+use std::cell::Cell;
+use std::fs;
+
+use rocksdb::WaitForCompactOptions;
+use rocksdb::statistics::Ticker;
+use tempfile::TempDir;
+
+use super::super::{RocksDb, Tuning};
+use super::*;
+use crate::engine::Engine;
+use crate::engine::tests::{all, create, delete, get, put};
+use crate::env::{Random, SeededRandom};
+use crate::format::envelope::Envelope;
+
+const VALUE_BYTES: u64 = 32 << 10;
+const EXPIRY_MS: u64 = 5_000;
+
+fn open() -> (TempDir, RocksDb) {
+    let tuning = Tuning { write_buffer_bytes: 1 << 20, counts: true, ..Tuning::default() };
+    let (dir, db) = create(|path| RocksDb::open(path, tuning));
+    db.database.horizon.set_limit(Some(0));
+    db.enable_blob_files();
+    (dir, db)
+}
+
+/// Consecutive numbers get keys that are far apart.
+fn key(n: u32) -> Vec<u8> {
+    [&[RowKind::Entity as u8][..], &n.reverse_bits().to_be_bytes()].concat()
+}
+
+fn marker(n: u32) -> String {
+    format!("<value {n}>")
+}
+
+fn row(n: u32, expires_at_ms: Option<u64>) -> Vec<u8> {
+    let mut payload = vec![0; VALUE_BYTES as usize];
+    SeededRandom::new(n.into()).fill(&mut payload);
+    payload.extend(marker(n).bytes());
+    Envelope { expires_at_ms, payload: &payload }.encode()
+}
+
+fn fill(db: &RocksDb, numbers: std::ops::Range<u32>, expires: impl Fn(u32) -> bool) {
+    numbers.for_each(|n| put(db, &key(n), &row(n, expires(n).then_some(EXPIRY_MS))).unwrap());
+    settle(db);
+}
+
+fn settle(db: &RocksDb) {
+    db.flush().unwrap();
+    db.database.writable().unwrap().wait_for_compact(&WaitForCompactOptions::default()).unwrap();
+}
+
+fn reclaim(db: &RocksDb) {
+    (0..4).for_each(|_| db.reclaim_space(&|| true).unwrap());
+    settle(db);
+}
+
+/// Returns a byte counter of RocksDB, in values.
+fn counted(db: &RocksDb, ticker: Ticker) -> u64 {
+    db.counts.as_ref().unwrap().get_ticker_count(ticker) / VALUE_BYTES
+}
+
+/// Returns the size of the live files, in values.
+fn stored(db: &RocksDb) -> u64 {
+    db.stats().tables_bytes.unwrap() / VALUE_BYTES
+}
+
+#[test]
+fn a_node_writes_blob_files_only_once_they_are_allowed() {
+    let (_dir, db) = create(|path| RocksDb::open(path, Tuning::default()));
+    put(&db, &[RowKind::Meta as u8], b"identity").unwrap();
+    for (n, files) in [(0, 0), (1, 1)] {
+        reclaim(&db);
+        fill(&db, n..n + 1, |_| false);
+        assert_eq!(list(db.database.writable().unwrap(), RowKind::Entity).unwrap().len(), files);
+        db.allow_blob_files();
+    }
+}
+
+#[test]
+fn compactions_neither_rewrite_nor_read_many_large_values() {
+    let (_dir, db) = open();
+    fill(&db, 0..600, |_| false);
+    reclaim(&db);
+    let read = counted(&db, Ticker::BlobDbBlobFileBytesRead);
+    fill(&db, 600..800, |_| false);
+    assert_eq!(counted(&db, Ticker::BlobDbBlobFileBytesRead), read);
+    assert!((1..20).contains(&counted(&db, Ticker::CompactWriteBytes)));
+    assert!((800..810).contains(&stored(&db)));
+}
+
+#[test]
+fn compact_leaves_no_copy_of_a_deleted_overwritten_or_expired_value() {
+    let (dir, db) = open();
+    fill(&db, 0..600, |n| n == 7);
+    reclaim(&db);
+    let copies = |n| {
+        let files = kvs_testkit::files_below(dir.path()).into_iter();
+        let contents = files.filter_map(|file| fs::read(file).ok());
+        contents.filter(|bytes| String::from_utf8_lossy(bytes).contains(&marker(n))).count()
+    };
+    delete(&db, &key(5)).unwrap();
+    put(&db, &key(6), b"small").unwrap();
+    db.database.horizon.set_limit(Some(EXPIRY_MS));
+    let reserved = Cell::new(0);
+    let proceed = || {
+        reserved.set(reserved.get().max(db.working_bytes() - db.working_bytes));
+        true
+    };
+    db.compact_while(&proceed).unwrap();
+    settle(&db);
+    assert_eq!([5, 6, 7, 8].map(copies), [0, 0, 0, 1]);
+    assert_eq!(all(&db).unwrap().len(), 598);
+    // The values take 19 MiB, which is more than one round may relocate.
+    assert!((8 << 20..=16 << 20).contains(&reserved.get()), "{reserved:?}");
+    assert_eq!(db.working_bytes(), db.working_bytes);
+}
+
+#[test]
+fn blobs_are_relocated_once_a_third_is_garbage() {
+    let (_dir, db) = open();
+    fill(&db, 0..300, |_| false);
+    let remove = |is_removed: fn(&u32) -> bool| {
+        (0..300).filter(is_removed).for_each(|n| delete(&db, &key(n)).unwrap());
+        reclaim(&db);
+    };
+    remove(|n| n % 10 == 0);
+    assert_eq!(counted(&db, Ticker::BlobDbGcBytesRelocated), 0);
+    remove(|n| n % 2 == 0);
+    assert!(stored(&db) < 160, "{}", stored(&db));
+    assert!((1..300).step_by(2).all(|n| get(&db, &key(n)).unwrap() == Some(row(n, None))));
+}
+
+#[test]
+fn expired_blobs_are_dropped_although_automatic_compactions_keep_them() {
+    let (_dir, db) = open();
+    fill(&db, 0..600, |n| n % 7 != 0);
+    reclaim(&db);
+    assert!(!db.database.blobs.allows_filter(false));
+    db.database.horizon.set_limit(Some(EXPIRY_MS));
+    reclaim(&db);
+    assert!(stored(&db) < 150, "{}", stored(&db));
+    assert!(db.database.blobs.allows_filter(false));
+}
+
+#[test]
+fn many_small_blob_files_are_merged() {
+    let (_dir, db) = open();
+    (0..40).for_each(|n| fill(&db, n..n + 1, |_| false));
+    let files = || list(db.database.writable().unwrap(), RowKind::Entity).unwrap().len();
+    assert_eq!(files(), 40);
+    reclaim(&db);
+    assert!(files() < 5 && all(&db).unwrap().len() == 40);
+}
+
+#[test]
+fn a_round_takes_the_oldest_files_that_fit_and_at_least_one() {
+    let files = [(3, 100, 60), (5, 100, 0), (9, 100, 90)];
+    let files =
+        files.map(|(number, bytes, garbage_bytes)| BlobFile { number, bytes, garbage_bytes });
+    let round = |bytes_max| gc::next_round(&files, bytes_max).map(|it| (it.last_file, it.bytes));
+    assert_eq!([0, 139, 140, 150].map(round), [(3, 40), (3, 40), (5, 140), (9, 150)].map(Some));
+    let count = |last_file| share_through(&files, last_file).map(|share| (share * 3.0) as usize);
+    assert_eq!([2, 3, 8, 9].map(count), [None, Some(1), Some(2), Some(3)]);
+}
