@@ -20,12 +20,13 @@ pub struct Config {
     /// their deadline. At least 1. Default 64.
     pub callers_max: usize,
     /// The maximum number of messages that this node has in flight to one other node. Further messages wait in order.
-    /// At least 1, and well below a connection's limit of 256 concurrent requests: replication uses the same
-    /// connection, and must not queue behind the messages that wait for it. Default 128.
+    /// At least 1. The [limit of the other node](kvs_rng::log::Owners::calls_max) applies too. Default 128.
     pub calls_max: usize,
-    /// The maximum total size of the messages above 64 KiB in flight to one node. Smaller messages never wait for them.
-    /// At least `message_bytes_max`, and well below a connection's limit of 64 MiB, for the same reason. Default 32
-    /// MiB.
+    /// The maximum total size of the large messages in flight to one node. Smaller ones never wait for them. A large message
+    /// has more than 64 KiB, or more than 8 MiB divided by `calls_max`.
+    ///
+    /// At least `message_bytes_max`, and well below a connection's limit of 64 MiB: replication uses the same connection,
+    /// and must not queue behind the messages that wait for it. Default 32 MiB.
     pub calls_bytes_max: usize,
     /// The maximum total size of the messages from other nodes that are queued or running on this node. Further
     /// messages are refused as busy, and their senders retry. At least `message_bytes_max`. Default 256 MiB.

@@ -100,7 +100,9 @@ use kvs_core::memory::Pool;
 use kvs_core::store::Folder;
 use kvs_core::{CallOptions, DbaError, EntityStore, Key, Store, Value};
 use kvs_macros::boxed;
+use kvs_rng::log::FORWARDED_CALLS_MAX;
 use kvs_sharding::{Config, Sharding};
+use tokio::runtime::Handle;
 
 use crate::error::{Error, Result};
 use crate::kvs::Kvs;
@@ -190,8 +192,7 @@ impl Kvs {
     #[doc(hidden)]
     pub fn on_node(node: Node, owners: Arc<dyn Owners>, entities: Arc<dyn EntityStore>) -> Self {
         let (env, copies) = (node.env().clone(), node.store().copies());
-        let mut limits = Config::default();
-        limits.held_bytes_max = Pool::Replication.bytes().max(limits.message_bytes_max);
+        let limits = forwarding_limits(Handle::current().metrics().num_workers());
         let sharding = Sharding::new(owners.clone(), env.clone(), limits);
         let entities =
             start_entities(entities.clone(), &owners, &sharding, &env).with_events(entities);
@@ -285,6 +286,18 @@ pub async fn stopped_node(dir: impl Into<PathBuf>, storage: &Options) -> Result<
 }
 
 /// Starts this node's region of entities, and returns an executor that routes commands to their owners.
+/// Sizes the limits on forwarded messages by the runtime's `workers` and the memory budget. Each call is in flight for two
+/// round trips, so the limit on calls caps the throughput of a large machine.
+fn forwarding_limits(workers: usize) -> Config {
+    const CALLS_PER_WORKER: usize = 64;
+    const BUDGET_BYTES_PER_CALL: usize = 128 << 10;
+    let (mut limits, budget) = (Config::default(), Pool::Replication.bytes());
+    let calls = (workers * CALLS_PER_WORKER).min(budget / BUDGET_BYTES_PER_CALL);
+    limits.calls_max = calls.clamp(limits.calls_max, FORWARDED_CALLS_MAX);
+    limits.held_bytes_max = budget.max(limits.message_bytes_max);
+    limits
+}
+
 fn start_entities(
     store: Arc<dyn EntityStore>,
     owners: &Arc<dyn Owners>,

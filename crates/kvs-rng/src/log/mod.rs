@@ -149,5 +149,7 @@ pub use logs::{
     CALL, FAILS, HOLDS, Logs, NOTIFY, OWNS, READS_GROUPS, REQUEST, SETTLE, SPACE, SUBSCRIBE, Start,
     USED,
 };
-pub use ownership::{BODY_MAX, Owner, OwnerCallError, Owners, REGION_NAME_MAX, RegionHandler};
+pub use ownership::{
+    BODY_MAX, FORWARDED_CALLS_MAX, Owner, OwnerCallError, Owners, REGION_NAME_MAX, RegionHandler,
+};
 pub use recovery::Arrived;

@@ -441,6 +441,8 @@ fn transport_config(config: &NodeConfig, identity: &Identity) -> transport::Conf
     transport.advertise = config.advertise;
     transport.cluster = identity.cluster;
     transport.keep_alive = config.keep_alive;
+    // Replication must not queue behind the forwarded calls that wait for it.
+    transport.requests_in_flight_max = 2 * crate::log::FORWARDED_CALLS_MAX;
     transport.security = config.security.clone();
     transport
 }

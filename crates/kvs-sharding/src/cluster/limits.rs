@@ -12,6 +12,8 @@ use crate::limiter::{Limiter, Permit};
 
 /// Messages up to this size don't count against the byte limit, so they never wait behind large ones.
 const SMALL_BYTES_MAX: usize = 64 << 10;
+/// With many calls that size is lower, so that the small messages to one node stay within this total.
+const SMALL_TOTAL_BYTES_MAX: usize = 8 << 20;
 
 /// Converts bytes to KiB, rounding up.
 fn kib(bytes: usize) -> usize {
@@ -25,6 +27,7 @@ fn permits(bytes: usize) -> u32 {
 
 /// Per-node limits on the messages in flight, shared by all regions.
 pub(super) struct OutboundLimits {
+    calls_max: usize,
     messages: Arc<Limiter<NodeId>>,
     /// Limits the total size of large messages.
     kib: Arc<Limiter<NodeId>>,
@@ -34,22 +37,26 @@ impl OutboundLimits {
     pub(super) fn new(config: &Config) -> Self {
         let messages = Arc::new(Limiter::new(config.calls_max, "messages"));
         let kib = Limiter::new(kib(config.calls_bytes_max), "KiB of large messages");
-        Self { messages, kib: Arc::new(kib) }
+        Self { calls_max: config.calls_max, messages, kib: Arc::new(kib) }
     }
 
-    /// Waits until a message of `length` bytes may be sent to `node`. Fails at `deadline`.
+    /// Waits until a message of `length` bytes may be sent to `node`, which accepts `accepted` calls at once. Fails at
+    /// `deadline`.
     pub(super) async fn acquire(
         &self,
         node: &NodeId,
+        accepted: usize,
         length: usize,
         deadline: Instant,
     ) -> Result<(Permit<NodeId>, Option<Permit<NodeId>>), Cause> {
+        let small_bytes_max = SMALL_BYTES_MAX.min(SMALL_TOTAL_BYTES_MAX / self.calls_max);
         // Reserve the bytes first, so that a waiting large message doesn't occupy a call slot.
-        let large = match length > SMALL_BYTES_MAX {
+        let large = match length > small_bytes_max {
             true => Some(self.kib.acquire(node, permits(length), deadline).await?),
             false => None,
         };
-        Ok((self.messages.acquire(node, 1, deadline).await?, large))
+        let slots = u32::try_from(self.calls_max.div_ceil(accepted.max(1))).unwrap_or(u32::MAX);
+        Ok((self.messages.acquire(node, slots, deadline).await?, large))
     }
 }
 

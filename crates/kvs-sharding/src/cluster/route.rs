@@ -177,7 +177,9 @@ impl<H: Handler> Router<H> {
     }
 
     async fn attempt_at(&self, node: NodeId, call: &Call, message: &[u8]) -> Attempt<H::Reply> {
-        let _permit = match self.calls.acquire(&node, message.len(), call.deadline).await {
+        let accepted = self.owners.calls_max();
+        let _permit = match self.calls.acquire(&node, accepted, message.len(), call.deadline).await
+        {
             Ok(permit) => permit,
             Err(busy) => return Attempt::Failed(busy),
         };

@@ -12,7 +12,7 @@ use kvs_sharding::{Call, Cause, Config, PATIENCE, Region, StartError, TRIES_MAX,
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::fabric::{Fabric, Link};
+use crate::fabric::{CALLS_ACCEPTED, Fabric, Link};
 use crate::handlers::{Action, Counting, Reply, Scripted};
 use crate::{Harness, sending, small};
 
@@ -374,6 +374,18 @@ async fn calls_to_a_node_are_limited() {
     }))
     .await;
     assert_eq!(fabric.nodes[0].peak.load(Ordering::SeqCst), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_gets_no_more_calls_than_it_accepts() {
+    let mut config = Config::default();
+    config.calls_max = 4 * CALLS_ACCEPTED;
+    let fabric = Fabric::new(2, config);
+    let regions = fabric.start("r", Scripted::default()).unwrap();
+    let entities = (0..2_000_u16).map(u16::to_be_bytes).filter(|it| fabric.owner(it) == 1);
+    let send = async |entity: [u8; 2]| regions[0].send(&entity, Action::Count).await.unwrap();
+    join_all(entities.map(send)).await;
+    assert_eq!(fabric.nodes[0].peak.load(Ordering::SeqCst), CALLS_ACCEPTED);
 }
 
 /// Returns a message of 100 KiB, and limits that allow two of them in flight to a node and three at an owner.

@@ -19,6 +19,8 @@ use tokio::time::{sleep, timeout};
 use crate::{Harness, Started};
 
 const BUCKETS: u32 = 16;
+/// The calls that a node accepts from another at once.
+pub(crate) const CALLS_ACCEPTED: usize = 128;
 const LATENCY: Duration = Duration::from_micros(200);
 
 /// The state of a one-way link.
@@ -163,6 +165,10 @@ impl Node {
 
 #[async_trait]
 impl Owners for Node {
+    fn calls_max(&self) -> usize {
+        CALLS_ACCEPTED
+    }
+
     fn owner(&self, entity: &[u8]) -> Owner {
         if let Some(believed) = self.believed_owners.lock().get(&bucket(entity)) {
             return believed.clone();

@@ -15,7 +15,9 @@ use misplaced::MisplacedBuckets;
 use unavailable::UnavailableBuckets;
 
 pub(crate) use owners::Regions;
-pub use owners::{BODY_MAX, Owner, OwnerCallError, Owners, REGION_NAME_MAX, RegionHandler};
+pub use owners::{
+    BODY_MAX, FORWARDED_CALLS_MAX, Owner, OwnerCallError, Owners, REGION_NAME_MAX, RegionHandler,
+};
 
 /// This node's knowledge of ownership, beyond the state of its logs.
 #[derive(Default)]

@@ -14,6 +14,7 @@ use tokio::sync::broadcast;
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
+use crate::layout::Level;
 use crate::log::disk::format;
 use crate::log::{CALL, Logs};
 use crate::peers::PeerError;
@@ -38,6 +39,11 @@ pub enum Owner {
     },
 }
 
+/// The number of forwarded calls that a node accepts from one peer at once.
+pub const FORWARDED_CALLS_MAX: usize = 1_024;
+/// The same for a node that runs 0.1.2.
+const FORWARDED_CALLS_MAX_OLD: usize = 128;
+
 /// Routes to the owners of entities.
 #[async_trait]
 pub trait Owners: Send + Sync + 'static {
@@ -61,6 +67,17 @@ pub trait Owners: Send + Sync + 'static {
     #[doc(hidden)]
     fn stretch(&self, timeout: Duration) -> Duration {
         timeout
+    }
+
+    /// Returns how many [calls](Self::call) another node accepts from this one at once. Default: any number.
+    ///
+    /// ```
+    /// fn window(owners: &dyn kvs_rng::log::Owners, wanted: usize) -> usize {
+    ///     wanted.min(owners.calls_max())
+    /// }
+    /// ```
+    fn calls_max(&self) -> usize {
+        usize::MAX
     }
 
     /// Records the owner of `name` that a redirect reported; `None` if it is unknown.
@@ -174,6 +191,13 @@ impl Logs {
 
 #[async_trait]
 impl Owners for Logs {
+    fn calls_max(&self) -> usize {
+        match self.driver.layouts.has_level(Level::V5) {
+            true => FORWARDED_CALLS_MAX,
+            false => FORWARDED_CALLS_MAX_OLD,
+        }
+    }
+
     fn owner(&self, name: &[u8]) -> Owner {
         let bucket = self.bucket_of(name);
         match bucket.and_then(|bucket| self.driver.likely_owner_for(bucket, Database::of(name))) {
