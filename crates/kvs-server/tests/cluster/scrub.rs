@@ -56,6 +56,28 @@ fn a_scrub_waits_for_the_repair_and_fails_for_a_missing_member() {
     assert_fails(&cluster[0].output(&["ring", "scrub"]), "n2 was not scrubbed");
 }
 
+#[test]
+fn a_damaged_blob_file_is_found_and_repaired() {
+    const BLOBS: &str = "rocksdb/.blob";
+    let large = || records().take(20).map(|(key, value)| (key, value.repeat(20)));
+    let mut cluster = Cluster::start(3, UNSCHEDULED);
+    let mut client = cluster[1].client();
+    // A node turns blob files on shortly after it has learned the ring's level.
+    until_true("no blob file is written", || {
+        large().for_each(|(key, value)| client.retry(cmd("RING.PUT").arg(key).arg(value)));
+        cluster[1].run(&["compact"]);
+        by_kind(&cluster[1].data).contains_key(BLOBS)
+    });
+    cluster[1].terminate();
+    Damage::Flipped.apply(&by_kind(&cluster[1].data)[BLOBS]);
+    cluster[1].start();
+    cluster.wait_for_all();
+    assert_contains(&cluster[0].run(&["ring", "scrub"]), &["n1: found damage, and repaired it"]);
+    cluster[1].wait_for_http("/readyz", "HTTP/1.1 200 ");
+    cluster[2].kill();
+    Written::of(large()).assert_readable_on(&[cluster[1].addresses().resp]);
+}
+
 /// The damage keeps the node from applying the layout without that member.
 #[test]
 fn a_repair_does_not_wait_for_a_removed_member() {
