@@ -11,7 +11,7 @@ use crate::env::blocking;
 use crate::memory::MemoryBudget;
 
 /// The memory budget allows one thread per this many bytes.
-const BUDGET_BYTES_PER_THREAD: u64 = 32 << 20;
+const BUDGET_BYTES_PER_THREAD: u64 = 16 << 20;
 /// The size of tokio's blocking pool.
 const THREADS_MAX: u64 = 512;
 
