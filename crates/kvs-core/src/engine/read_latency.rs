@@ -1,4 +1,4 @@
-//! Tracks whether point reads are fast enough to run on the caller's thread.
+//! Tracks whether reads are fast enough to run on the caller's thread.
 //!
 //! A store that has outgrown its block cache often still fits the operating system's page cache. Reading a block from there
 //! costs less than a trip to the blocking pool. No engine can tell in advance where a block is, so recent reads decide.

@@ -127,6 +127,8 @@ pub struct Fjall {
     tuning: Tuning,
     load: Load,
     latency: ReadLatency,
+    /// Scans have their own, so that long ones don't move the point reads to the blocking pool.
+    scan_latency: ReadLatency,
     reclaimer: Reclaimer,
     horizon: ExpiryHorizon,
     // Dropped last, so that the directory lock is held until the database is closed.
@@ -182,6 +184,7 @@ impl Fjall {
             tuning,
             load,
             latency: ReadLatency::default(),
+            scan_latency: ReadLatency::default(),
             reclaimer: Reclaimer::new(write_buffer_bytes),
             horizon,
             dir,
@@ -210,7 +213,7 @@ impl Fjall {
         work: impl FnOnce(&Database) -> EngineResult<T>,
     ) -> EngineResult<T> {
         if !self.exceeds_cache() {
-            return self.read_measured(wait, work);
+            return self.read_measured(&self.scan_latency, wait, work);
         }
         wait.may_block()?;
         self.with(wait, work)
@@ -220,16 +223,17 @@ impl Fjall {
     /// cache aren't in it after a restart.
     fn read_measured<T>(
         &self,
+        latency: &ReadLatency,
         wait: Wait,
         work: impl FnOnce(&Database) -> EngineResult<T>,
     ) -> EngineResult<T> {
         if self.load.tables_bytes.load(Ordering::Relaxed) == 0 {
             return self.with(wait, work);
         }
-        if !self.latency.is_low() {
+        if !latency.is_low() {
             wait.may_block()?;
         }
-        self.latency.measure(|| self.with(wait, work))
+        latency.measure(|| self.with(wait, work))
     }
 
     fn exceeds_cache(&self) -> bool {
@@ -274,7 +278,7 @@ impl Engine for Fjall {
         let get = |database: &Database| {
             database.snapshot().get(database.keyspace(key)?, key).map_err(database::read_error)
         };
-        if let Some(value) = self.read_measured(wait, get)? {
+        if let Some(value) = self.read_measured(&self.latency, wait, get)? {
             found(&value);
         }
         Ok(())

@@ -45,7 +45,7 @@ fn reads_block_after_a_restart_and_scans_also_while_the_tables_exceed_the_cache(
         for read in [engine.get(&key(1), Wait::Never, &mut |_| {}), scan()] {
             assert!(matches!(read, Err(EngineError::WouldBlock)), "{read:?}");
         }
-        (0..WINDOW_READS).for_each(|_| engine.latency.record(Duration::ZERO));
+        (0..WINDOW_READS).for_each(|_| engine.scan_latency.record(Duration::ZERO));
         assert_eq!(scan().is_ok(), fits);
         assert_eq!(get(&engine, &key(1)).unwrap(), Some(vec![7; 1000]));
     }
