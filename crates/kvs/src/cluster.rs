@@ -285,7 +285,6 @@ pub async fn stopped_node(dir: impl Into<PathBuf>, storage: &Options) -> Result<
     Ok(StoppedNode::open(&store).await?)
 }
 
-/// Starts this node's region of entities, and returns an executor that routes commands to their owners.
 /// Sizes the limits on forwarded messages by the runtime's `workers` and the memory budget. Each call is in flight for two
 /// round trips, so the limit on calls caps the throughput of a large machine.
 fn forwarding_limits(workers: usize) -> Config {
@@ -293,11 +292,14 @@ fn forwarding_limits(workers: usize) -> Config {
     const BUDGET_BYTES_PER_CALL: usize = 128 << 10;
     let (mut limits, budget) = (Config::default(), Pool::Replication.bytes());
     let calls = (workers * CALLS_PER_WORKER).min(budget / BUDGET_BYTES_PER_CALL);
+    // Below feature level 5, only a multiple of the default divides into as many calls as the default.
+    let calls = calls - calls % limits.calls_max;
     limits.calls_max = calls.clamp(limits.calls_max, FORWARDED_CALLS_MAX);
     limits.held_bytes_max = budget.max(limits.message_bytes_max);
     limits
 }
 
+/// Starts this node's region of entities, and returns an executor that routes commands to their owners.
 fn start_entities(
     store: Arc<dyn EntityStore>,
     owners: &Arc<dyn Owners>,

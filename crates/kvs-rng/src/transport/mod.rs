@@ -21,7 +21,8 @@
 //! # Dead peers
 //! Each side pings an idle connection, and closes it if nothing arrives for [`Config::keep_alive`]. After that, or
 //! after a failed connection attempt, calls to the address fail immediately during an exponential backoff with jitter.
-//! Callers therefore don't wait for a node that is known to be dead.
+//! Callers therefore don't wait for a node that is known to be dead. A peer without an open connection isn't watched, so the
+//! first call to it may wait for the connect or handshake timeout.
 //!
 //! # Limits
 //! There are limits on frames ([`frame::FRAME_MAX`]), calls in flight per connection ([`CALLS_IN_FLIGHT_MAX`],
