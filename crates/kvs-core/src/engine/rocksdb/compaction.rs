@@ -1,4 +1,5 @@
-//! Manual compactions. They run in parts, which limits their temporary disk space, and can be cancelled.
+//! Manual compactions. They can be cancelled. They run in parts, which limits their temporary disk space, and the time for
+//! which automatic compactions wait.
 
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
@@ -6,11 +7,12 @@ use std::time::Duration;
 
 use rocksdb::{BottommostLevelCompaction, DB, LiveFile};
 
-use super::{RocksDb, background_errors, blobs, check_damage, family, ffi};
-use crate::engine::{EngineError, EngineResult, Wait};
+use super::blobs::{self, Usage};
+use super::{RocksDb, background_errors, check_damage, family, ffi};
+use crate::engine::{EngineError, EngineResult, Wait, expiry};
 use crate::format::stored_key::RowKind;
 
-/// The approximate table bytes per part.
+/// The approximate bytes of tables and blobs that one part reads.
 const PART_BYTES: usize = 256 << 20;
 /// How often a compaction asks whether it should continue.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -53,7 +55,14 @@ impl RocksDb {
             }
         };
         let failed_before = background_errors(db)?;
-        let ends = ends(&db.live_files().map_err(EngineError::read)?, kind.name());
+        let usage = Usage::of(db, &[kind])?;
+        let blob_bytes = match purpose {
+            Purpose::Relocate(relocation) => relocation.bytes,
+            _ if expiry::KINDS.contains(&kind) => usage.live_bytes(),
+            _ => 0,
+        };
+        let part_bytes = PART_BYTES / (1 + blob_bytes / usage.table_bytes.max(1)) as usize;
+        let ends = ends(&db.live_files().map_err(EngineError::read)?, kind.name(), part_bytes);
         let is_inside = |end: &&[u8]| first < Some(end) && last.is_none_or(|last| *end < last);
         let inner = ends.iter().map(Vec::as_slice).filter(is_inside).map(Some);
         let bounds = Vec::from_iter([first].into_iter().chain(inner).chain([last]));
@@ -73,7 +82,7 @@ impl RocksDb {
     }
 }
 
-/// Compacts on another thread, and cancels that once `proceed` returns false. Even a small table can refer to many blobs.
+/// Compacts on another thread, and cancels that once `proceed` returns false.
 fn compact_part(
     db: &DB,
     kind: RowKind,
@@ -108,8 +117,8 @@ fn compact_part(
     })
 }
 
-/// Returns the keys that divide a column family into parts, in order.
-fn ends(files: &[LiveFile], family: &str) -> Vec<Vec<u8>> {
+/// Returns the keys that divide a column family into parts of about `part_bytes`, in order.
+fn ends(files: &[LiveFile], family: &str, part_bytes: usize) -> Vec<Vec<u8>> {
     // Level-0 files span the whole key space, so they don't help to split it.
     let is_sorted = |file: &&LiveFile| file.column_family_name == family && file.level > 0;
     let mut files: Vec<&LiveFile> = files.iter().filter(is_sorted).collect();
@@ -117,7 +126,7 @@ fn ends(files: &[LiveFile], family: &str) -> Vec<Vec<u8>> {
     let (mut ends, mut bytes) = (Vec::new(), 0);
     for file in files {
         bytes += file.size;
-        if bytes >= PART_BYTES {
+        if bytes >= part_bytes {
             // End just after the file, so that it falls into one part only.
             ends.extend(file.end_key.as_ref().map(|key| [key.as_slice(), &[0]].concat()));
             bytes = 0;
@@ -153,7 +162,7 @@ mod tests {
             file("records", 5, "c", half),
             file("other", 6, "a", PART_BYTES),
         ];
-        assert_eq!(ends(&files, "records"), [b"c\0"]);
-        assert!(ends(&files, "nothing").is_empty());
+        assert_eq!(ends(&files, "records", PART_BYTES), [b"c\0"]);
+        assert!(ends(&files, "nothing", PART_BYTES).is_empty());
     }
 }

@@ -270,7 +270,7 @@ pub(super) fn is_unreadable(error: &rocksdb::Error) -> bool {
 }
 
 /// Returns whether a write was refused because a compaction couldn't read a table or a blob. RocksDB repeats the compaction's error.
-pub(super) fn blames_table(error: &rocksdb::Error) -> bool {
+pub(super) fn blames_file(error: &rocksdb::Error) -> bool {
     is_unreadable(error) && [".sst", ".blob"].iter().any(|it| error.as_ref().contains(it))
 }
 

@@ -51,7 +51,7 @@ use crate::env::open_files_max;
 use crate::error::Result;
 use crate::format::stored_key::RowKind;
 use crate::scan::{Order, Range, half_open};
-use blobs::{BlobCheck, Usage};
+use blobs::{BlobCheck, LevelSizes, Levels, Schedule, Usage};
 use bulk::BulkLoader;
 use compaction::Purpose;
 use database::Database;
@@ -120,13 +120,8 @@ impl Tuning {
         // list, because `HashSkipList` by bucket costs more than it saves.
         options.set_write_buffer_size(self.write_buffer_bytes / 2);
         options.set_db_write_buffer_size(self.write_buffer_bytes);
-        // Each compaction of level 0 rewrites the whole next level. With RocksDB's default of 256 MiB for that level,
-        // compactions take half of the CPU time of a load in key order.
-        let table_bytes = (self.write_buffer_bytes as u64 / 2).max(TABLE_BYTES_MIN);
-        options.set_target_file_size_base(table_bytes);
-        options.set_max_bytes_for_level_base(table_bytes);
+        set_level_sizes(&mut options, self.level_sizes());
         blobs::configure(&mut options, &cache);
-        options.set_blob_file_size(table_bytes);
         // Most lookups miss the memtable, so a bloom filter pays off. The filters of all column families, even empty
         // ones, count towards the size above.
         options.set_memtable_prefix_bloom_ratio(0.02);
@@ -141,11 +136,20 @@ impl Tuning {
         options.set_max_background_jobs(JOBS_MIN as i32);
         options.set_max_open_files(i32::try_from(open_files_max() / 4).unwrap_or(i32::MAX));
         options.set_keep_log_file_num(4);
+        // Writing tables back gradually lowers the p99 of synced writes by a third. A rate limiter gains no more.
+        options.set_bytes_per_sync(1 << 20);
         if self.counts {
             options.enable_statistics();
             options.set_statistics_level(StatsLevel::ExceptHistogramOrTimers);
         }
         options
+    }
+
+    /// Each compaction of level 0 rewrites the whole next level. With RocksDB's default of 256 MiB for that level,
+    /// compactions take half of the CPU time of a load in key order.
+    fn level_sizes(&self) -> LevelSizes {
+        let table_bytes = (self.write_buffer_bytes as u64 / 2).max(TABLE_BYTES_MIN);
+        LevelSizes { table_bytes, first_level_bytes: table_bytes }
     }
 }
 
@@ -157,6 +161,8 @@ pub struct RocksDb {
     /// The options that hold the statistics, if they are enabled.
     counts: Option<Options>,
     filters: Filters,
+    levels: Levels,
+    blob_schedule: Mutex<Schedule>,
     latency: ReadLatency,
     reclaimer: Reclaimer,
     write_buffer_bytes: u64,
@@ -194,10 +200,12 @@ impl RocksDb {
         let is_small = disk_allows < tuning.write_buffer_bytes.min(LARGE_BUFFER_BYTES as usize);
         let most = if is_small { disk_allows } else { WRITE_BUFFER_BYTES_MAX };
         let write_buffer_bytes = tuning.write_buffer_bytes.min(most);
-        let mut options = Tuning { write_buffer_bytes, ..tuning }.options();
-        if is_small {
-            bound_compactions(&mut options, write_buffer_bytes);
-        }
+        let fitted = Tuning { write_buffer_bytes, ..tuning };
+        let mut options = fitted.options();
+        let level_sizes = match is_small {
+            true => bound_compactions(&mut options, write_buffer_bytes),
+            false => fitted.level_sizes(),
+        };
         let disk_bytes = DiskReserve::new(Some(dir.path())).room().map_or(0, |disk| disk.total);
         let cores = available_parallelism().map_or(1, usize::from);
         let jobs = background_jobs(cores, tuning.block_cache_bytes, disk_bytes);
@@ -226,6 +234,8 @@ impl RocksDb {
             tables,
             counts,
             filters: Filters::new(tuning.block_cache_bytes),
+            levels: Levels::new(level_sizes),
+            blob_schedule: Mutex::default(),
             latency: ReadLatency::default(),
             reclaimer: Reclaimer::new(reclaim_unit),
             write_buffer_bytes: reclaim_unit,
@@ -267,10 +277,11 @@ impl RocksDb {
         let Some(db) = self.database.writable() else { return };
         let adapt = || {
             self.database.blobs.measure(db)?;
+            self.levels.adapt(db)?;
             self.filters.adapt(db, Usage::of(db, &RowKind::ALL)?.table_bytes)
         };
         if let Err(EngineError::Failed { source, .. }) = adapt() {
-            tracing::warn!(error = %source, "can't adapt RocksDB's filters to its size; will retry");
+            tracing::warn!(error = %source, "can't adapt RocksDB's options to its size; will retry");
         }
     }
 
@@ -527,6 +538,7 @@ impl Engine for RocksDb {
     }
 
     fn compact_while(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
+        self.database.to_write(Wait::Allowed, &self.dir)?;
         self.enable_blob_files();
         for kind in RowKind::ALL {
             self.compact_kind(kind, [None, None], Purpose::Merge, proceed)?;
@@ -545,17 +557,23 @@ fn background_jobs(cores: usize, cache_bytes: usize, disk_bytes: u64) -> u64 {
 /// Keeps compactions small on a small file system. One file and the ten that it overlaps on the next level must fit in
 /// the store's reserve, and writers are stalled before more work than that piles up. On a large file system, absorbing
 /// bursts matters more than the last GiB.
-fn bound_compactions(options: &mut Options, write_buffer_bytes: usize) {
+fn bound_compactions(options: &mut Options, write_buffer_bytes: usize) -> LevelSizes {
     let buffers = |count: usize| count * write_buffer_bytes;
-    options.set_target_file_size_base(buffers(1) as u64);
-    options.set_blob_file_size(buffers(1) as u64);
-    options.set_max_bytes_for_level_base(buffers(4) as u64);
+    let sizes = LevelSizes { table_bytes: buffers(1) as u64, first_level_bytes: buffers(4) as u64 };
+    set_level_sizes(options, sizes);
     // RocksDB may expand a compaction to twice this size.
     options.set_max_compaction_bytes(buffers(6) as u64);
     options.set_level_zero_slowdown_writes_trigger(6);
     options.set_level_zero_stop_writes_trigger(8);
     options.set_soft_pending_compaction_bytes_limit(buffers(8));
     options.set_hard_pending_compaction_bytes_limit(buffers(12));
+    sizes
+}
+
+fn set_level_sizes(options: &mut Options, sizes: LevelSizes) {
+    options.set_target_file_size_base(sizes.table_bytes);
+    options.set_blob_file_size(sizes.table_bytes);
+    options.set_max_bytes_for_level_base(sizes.first_level_bytes);
 }
 
 /// Returns the options for ingested tables. They always get partitions, because a load may be of any size.
@@ -601,7 +619,7 @@ fn failed(error: rocksdb::Error, other: fn(rocksdb::Error) -> EngineError) -> En
     match error.kind() {
         ErrorKind::Incomplete => EngineError::WouldBlock,
         ErrorKind::Corruption => other(error).into_damage(),
-        _ if database::blames_table(&error) => other(error).into_damage(),
+        _ if database::blames_file(&error) => other(error).into_damage(),
         _ => other(error),
     }
 }

@@ -1,18 +1,19 @@
 //! Keeps large values in blob files, so that a compaction rewrites only their keys.
 //!
-//! RocksDB sizes its levels by the tables alone, so one table may refer to gigabytes of blobs. Two of its defaults would make
-//! each compaction of that table cost as much as those blobs:
+//! RocksDB sizes its levels by the tables alone, which `levels` corrects. Two of its defaults would still make each compaction
+//! cost as much as the blobs that it meets:
 //!
 //! - Its garbage collection relocates a fixed share of the blobs, however few are garbage. That stays off, and `gc`
 //!   decides when to relocate.
 //! - It reads every blob to show it to the compaction filter. So with many blobs, only manual compactions drop expired
-//!   rows. The [`Reclaimer`](crate::engine::reclaim::Reclaimer) starts those.
+//!   rows. `gc` and the [`Reclaimer`](crate::engine::reclaim::Reclaimer) start those.
 //!
 //! A ring writes blob files from feature level 5 on. An engine doesn't know the level while it opens, so it always starts
 //! without them. `check` verifies a blob file.
 
 mod check;
 mod gc;
+mod levels;
 #[cfg(test)]
 mod tests;
 
@@ -26,7 +27,8 @@ use super::family;
 use crate::engine::{Engine, EngineError, EngineResult, expiry};
 use crate::format::stored_key::RowKind;
 pub(super) use check::BlobCheck;
-pub(super) use gc::share_through;
+pub(super) use gc::{Schedule, share_through};
+pub(super) use levels::{LevelSizes, Levels};
 
 /// Smaller values stay in the tables, where a scan reads them sequentially.
 const VALUE_BYTES_MIN: u64 = 16 << 10;
@@ -57,14 +59,17 @@ impl BlobState {
         self.is_allowed.store(true, Relaxed);
     }
 
-    /// Turns blob files on, unless the `engine` of `db` belongs to a node that hasn't allowed them.
+    /// Turns blob files on, unless the `engine` of `db` belongs to a node that has never allowed them.
     pub(super) fn enable(&self, engine: &dyn Engine, db: &DB) -> EngineResult<()> {
-        let is_allowed = || self.is_allowed.load(Relaxed) || !expiry::may_belong_to_node(engine);
-        if self.is_enabled.load(Relaxed) || !is_allowed() {
+        if self.is_enabled.load(Relaxed) {
             return Ok(());
         }
-        // Log entries are trimmed by range tombstones, usually before a compaction has rewritten them.
-        for kind in RowKind::ALL.into_iter().filter(|kind| *kind != RowKind::Log) {
+        let is_allowed =
+            self.is_allowed.load(Relaxed) || Usage::of(db, &RowKind::ALL)?.blob_files > 0;
+        if !is_allowed && expiry::may_belong_to_node(engine) {
+            return Ok(());
+        }
+        for kind in RowKind::ALL {
             db.set_options_cf(family(db, &[kind as u8])?, &[("enable_blob_files", "true")])
                 .map_err(EngineError::read)?;
         }

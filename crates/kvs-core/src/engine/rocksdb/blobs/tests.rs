@@ -9,8 +9,8 @@ use tempfile::TempDir;
 
 use super::super::{RocksDb, Tuning};
 use super::*;
-use crate::engine::Engine;
 use crate::engine::tests::{all, create, delete, get, put};
+use crate::engine::{Wait, WriteSet};
 use crate::env::{Random, SeededRandom};
 use crate::format::envelope::Envelope;
 
@@ -112,8 +112,7 @@ fn compact_leaves_no_copy_of_a_deleted_overwritten_or_expired_value() {
     settle(&db);
     assert_eq!([5, 6, 7, 8].map(copies), [0, 0, 0, 1]);
     assert_eq!(all(&db).unwrap().len(), 598);
-    // The values take 19 MiB, which is more than one round may relocate.
-    assert!((8 << 20..=16 << 20).contains(&reserved.get()), "{reserved:?}");
+    assert!(reserved.get() > VALUE_BYTES, "{reserved:?}");
     assert_eq!(db.working_bytes(), db.working_bytes);
 }
 
@@ -142,6 +141,50 @@ fn expired_blobs_are_dropped_although_automatic_compactions_keep_them() {
     reclaim(&db);
     assert!(stored(&db) < 150, "{}", stored(&db));
     assert!(db.database.blobs.allows_filter(false));
+}
+
+#[test]
+fn expired_blobs_are_found_among_many_small_rows() {
+    let (_dir, db) = open();
+    let mut small = WriteSet::default();
+    (1_000..31_000).for_each(|n| small.stored(&key(n), Some(b"small")));
+    db.write(&small, false, Wait::Allowed).unwrap();
+    fill(&db, 0..600, |_| false);
+    reclaim(&db);
+    db.database.horizon.set_limit(Some(EXPIRY_MS));
+    fill(&db, 600..1_000, |_| true);
+    reclaim(&db);
+    assert!(stored(&db) < 650, "{}", stored(&db));
+}
+
+#[test]
+fn tables_shrink_as_their_blobs_outweigh_them() {
+    let (_dir, db) = open();
+    fill(&db, 0..1_100, |_| false);
+    reclaim(&db);
+    let options = kvs_testkit::files_below(db.dir.data()).into_iter();
+    let options = options.filter(|file| file.to_str().unwrap().contains("OPTIONS")).max().unwrap();
+    let text = fs::read_to_string(options).unwrap();
+    let sizes = text.lines().filter_map(|line| line.trim().strip_prefix("target_file_size_base="));
+    let small = sizes.filter(|bytes| bytes.parse::<u64>().unwrap() < 1 << 20);
+    assert_eq!(small.count(), 1);
+}
+
+#[test]
+fn the_blobs_of_a_trimmed_log_are_freed_without_a_manual_compaction() {
+    let (_dir, db) = open();
+    let key = |n: u32| [&[RowKind::Log as u8][..], &n.to_be_bytes()].concat();
+    for n in 0..1_000 {
+        put(&db, &key(n), &row(n, None)).unwrap();
+        if n % 100 == 99 {
+            let mut trim = WriteSet::default();
+            trim.delete_run((n - 99..n).map(key));
+            db.write(&trim, false, Wait::Allowed).unwrap();
+            reclaim(&db);
+        }
+    }
+    assert_eq!(all(&db).unwrap().len(), 10);
+    assert!(stored(&db) < 200, "{}", stored(&db));
 }
 
 #[test]
