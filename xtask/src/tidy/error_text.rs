@@ -12,7 +12,7 @@ const DECODERS: &[(&str, &str, &str)] = &[
     ("kvs-client/src/error.rs", "refusal", "a Redis reply has no code for these refusals"),
     ("kvs-consistency/src/registry/wire_error.rs", "into_failure", "decodes a node's failure"),
     ("kvs-core/src/data_dir/space.rs", "is_disk_full", "engines keep only the system's message"),
-    ("kvs-core/src/engine/rocksdb/database.rs", "blames_table", "only the text names the file"),
+    ("kvs-core/src/engine/rocksdb/database.rs", "blames_file", "only the text names the file"),
     ("kvs-core/src/engine/rocksdb/database.rs", "is_unreadable", "RocksDB drops the error number"),
     ("kvs-core/src/engine/rocksdb/database.rs", "lacks_logs", "RocksDB has no code for this"),
     ("kvs-core/src/error.rs", "consequence", "wording only: a message states its outcome once"),
