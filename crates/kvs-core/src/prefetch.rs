@@ -15,6 +15,8 @@ use xxhash_rust::xxh3::xxh3_64;
 const CREDIT_PER_WAIT: u8 = 8;
 /// The number of counters that the entities share. A collision only causes needless prefetches, or too few.
 const COUNTERS: usize = 4_096;
+/// The name under which every read that waits earns credit too. No entity has it.
+pub(crate) const ANY_ENTITY: &[u8] = b"";
 
 /// Tells which entities of a store are *cold*: their reads have recently waited for the disk, so prefetching their rows is worthwhile.
 ///
@@ -48,7 +50,9 @@ impl Prefetch {
         poll_fn(|context| {
             let polled = read.as_mut().poll(context);
             if std::mem::take(&mut is_first) && polled.is_pending() {
-                self.update(name, |credit| Some(credit.saturating_add(CREDIT_PER_WAIT)));
+                for name in [name, ANY_ENTITY] {
+                    self.update(name, |credit| Some(credit.saturating_add(CREDIT_PER_WAIT)));
+                }
             }
             polled
         })

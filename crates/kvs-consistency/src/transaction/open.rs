@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use kvs_core::entity::capability::Usage;
 use kvs_core::entity::operation::{Context, LifecycleStep};
-use kvs_core::entity::{Begun, Marked, Rows, Scope, Submitted, Turn, header, lifecycle, whole};
+use kvs_core::entity::{
+    Begun, Marked, Rows, Scope, Submitted, Turn, header, lifecycle, read_headers_ahead, whole,
+};
 use kvs_core::env::Env;
 use kvs_core::limits::{at_most, transaction_bytes_max, transaction_ops_max};
 use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Key, Result};
@@ -79,6 +81,7 @@ impl Open {
             Begun::Done(result) => return Ok(Opened::Done(result)),
         };
         let rows = store.rows();
+        read_headers_ahead(&*rows, names.iter().map(|name| &**name), options).await;
         let scopes = names.into_iter().map(|name| (name, None)).collect();
         let (logged, growth) = (Names::new(), Growth::default());
         let mut open = Self {

@@ -13,7 +13,7 @@ use kvs_core::engine::{Engine, EngineError, EngineResult, Visit, Wait, WriteSet}
 use kvs_core::entity::LocalEntities;
 use kvs_core::env::{Env, spawn};
 use kvs_core::scan::Range;
-use kvs_core::{Durability, Order, RowKind, Store};
+use kvs_core::{CallOptions, Durability, Order, RowKind, Store};
 use kvs_sharding::LocalSharding;
 use kvs_sort::board::{Column, Mode, Rules};
 use parking_lot::{Condvar, Mutex};
@@ -204,6 +204,14 @@ async fn a_command_on_many_members_reads_them_together() {
         assert_eq!(command.await, CLIENTS);
         disk.assert_read_together();
     }
+}
+
+#[tokio::test]
+async fn a_transaction_reads_the_headers_of_its_keys_together() {
+    let (disk, kvs, _board) = open(false).await;
+    disk.expect_together(CLIENTS);
+    kvs.transaction(players(CLIENTS), &CallOptions::default()).await.unwrap();
+    disk.assert_read_together();
 }
 
 #[tokio::test(flavor = "multi_thread")]

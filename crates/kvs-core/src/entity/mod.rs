@@ -99,7 +99,7 @@ pub use names::{EntityName, Gone, KeyCount, Names, Place, Survey};
 pub use ranks::{CountedRows, Counts, CountsUpdate, RankCache, Ranking, Scanned, with_counts};
 use recent_builds::RecentBuilds;
 pub use released::CapabilityRef;
-pub use rows::{ReadAhead, Rows, within};
+pub use rows::{ReadAhead, Rows, read_headers_ahead, within};
 pub use scope::{Scope, lay_over};
 pub use store::EntityStore;
 pub use turn::{Begun, Turn};

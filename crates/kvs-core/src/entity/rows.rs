@@ -20,6 +20,7 @@ use crate::key::Key;
 use crate::lock::Held;
 use crate::options::CallOptions;
 use crate::page::Page;
+use crate::prefetch::ANY_ENTITY;
 use crate::scan::{Range, Scan, prefix_end};
 
 /// A read-ahead stops after this many rows or bytes, so that the rows are still cached when the command reads them.
@@ -174,16 +175,8 @@ impl Rows {
         is_worthwhile.then(|| self.load(keys.take(READ_AHEAD_ROWS_MAX).collect()).boxed()).into()
     }
 
-    /// Reads rows and discards them. It stops at an error, which the command's own read will report.
     async fn load(&self, keys: Vec<Vec<u8>>) {
-        let read = |key| self.get(key).map(|row| row.map(|row| row.map_or(0, |row| row.len())));
-        let mut sizes = stream::iter(keys).map(read).buffer_unordered(READ_AHEAD_CONCURRENCY);
-        let mut bytes = 0;
-        while bytes < READ_AHEAD_BYTES_MAX
-            && let Some(Ok(size)) = sizes.next().await
-        {
-            bytes += size;
-        }
+        read_and_discard(keys, |key| self.get(key)).await;
     }
 
     /// Reads one page of a scan.
@@ -204,6 +197,49 @@ impl Rows {
         batch.extend(page.rows().map(|row| Op::Delete { clustering: row.clustering.to_vec() }));
         let last = page.last().filter(|_| page.resume.is_some());
         Ok((batch, last.map(|row| row.clustering.to_vec())))
+    }
+}
+
+/// Like [`Rows::read_ahead`], for the headers of several entities. It does nothing unless some entity has been read from disk
+/// recently.
+///
+/// ```
+/// # use kvs_core::{CallOptions, RowKind, Store, entity::read_headers_ahead};
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// let (rows, names) = (Store::memory().rows(RowKind::Entity), [&b"ann"[..], b"bob"]);
+/// assert!(read_headers_ahead(&rows, names.into_iter(), &CallOptions::default()).await.is_none());
+/// # });
+/// ```
+pub fn read_headers_ahead<'a, 'n>(
+    dba: &'a dyn Dba,
+    names: impl ExactSizeIterator<Item = &'n [u8]>,
+    options: &'a CallOptions,
+) -> ReadAhead<'a> {
+    let is_worthwhile =
+        names.len() > 1 && dba.prefetch().is_some_and(|it| it.try_spend(ANY_ENTITY));
+    let load = || {
+        let keys = names.take(READ_AHEAD_ROWS_MAX).map(|name| Key::new(name, header::CLUSTERING));
+        read_and_discard(
+            keys.collect(),
+            move |key| async move { dba.get_with(&key, options).await },
+        )
+        .boxed()
+    };
+    is_worthwhile.then(load).into()
+}
+
+/// Reads rows concurrently and discards them. It stops at an error, which the command's own read will report.
+async fn read_and_discard<K, F: Future<Output = Result<Option<Vec<u8>>>>>(
+    keys: Vec<K>,
+    read: impl Fn(K) -> F,
+) {
+    let size = |key| read(key).map(|row| row.map(|row| row.map_or(0, |row| row.len())));
+    let mut sizes = stream::iter(keys).map(size).buffer_unordered(READ_AHEAD_CONCURRENCY);
+    let mut bytes = 0;
+    while bytes < READ_AHEAD_BYTES_MAX
+        && let Some(Ok(size)) = sizes.next().await
+    {
+        bytes += size;
     }
 }
 
