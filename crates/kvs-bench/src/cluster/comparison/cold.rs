@@ -1,6 +1,6 @@
-//! Commands on data that is about seven times the block cache, on a disk that takes 1 ms for a read.
+//! Commands on data that is about ten times the block cache, on a disk that takes 1 ms for a read.
 //!
-//! The `n`-th `{random}` of a load is always the same text. It serves as a member whose neighbours in the tables are unrelated.
+//! The `n`-th `{random}` of a load is always the same string. It serves as a member whose neighbours in the tables are unrelated.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -30,8 +30,8 @@ const KVROCKS_FLAGS: [&str; 6] = [
 ];
 const STRINGS: u64 = 150_000;
 const STRING_BYTES: usize = 1_000;
-const MEMBERS: u64 = 400_000;
-const MEMBER_BYTES: usize = 48;
+const MEMBERS: u64 = 600_000;
+const MEMBER_BYTES: usize = 128;
 const PLAYERS: u64 = 200_000;
 const PLAYER_DATA_BYTES: usize = 400;
 const SCORES: u64 = 1_000_000;

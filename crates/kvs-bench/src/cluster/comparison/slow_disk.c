@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <time.h>
 #include <unistd.h>
 
 #define FILES_MAX 65536
@@ -26,8 +27,9 @@ static struct disk {
 // What is known about each open file, by its descriptor.
 static struct file {
     enum { UNKNOWN, TABLE, OTHER } kind;
-    // The bytes that the last `readahead` has loaded.
+    // The bytes that the last `readahead` has loaded, and the last second in which they are still cached.
     off64_t start, end;
+    time_t until;
 } files[FILES_MAX];
 
 __attribute__((constructor)) static void attach(void) {
@@ -58,7 +60,7 @@ static void load(void) {
 
 int close(int fd) {
     REAL(close);
-    if (fd >= 0 && fd < FILES_MAX) files[fd] = (struct file){UNKNOWN, 0, 0};
+    if (fd >= 0 && fd < FILES_MAX) files[fd] = (struct file){UNKNOWN, 0, 0, 0};
     return real(fd);
 }
 
@@ -66,7 +68,7 @@ ssize_t readahead(int fd, off64_t at, size_t size) {
     struct file *file = table(fd);
     if (file != NULL) {
         load();
-        *file = (struct file){TABLE, at, at + size};
+        *file = (struct file){TABLE, at, at + size, time(NULL) + 1};
     }
     return 0;
 }
@@ -74,7 +76,7 @@ ssize_t readahead(int fd, off64_t at, size_t size) {
 ssize_t pread64(int fd, void *bytes, size_t size, off64_t at) {
     REAL(pread64);
     struct file *file = table(fd);
-    if (file != NULL && (at < file->start || at + (off64_t)size > file->end)) load();
+    if (file != NULL && (at < file->start || at + (off64_t)size > file->end || time(NULL) > file->until)) load();
     return real(fd, bytes, size, at);
 }
 
