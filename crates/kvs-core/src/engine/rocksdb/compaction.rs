@@ -20,12 +20,21 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// What a manual compaction is for.
 #[derive(Clone, Copy)]
 pub(super) enum Purpose {
-    /// Merges all levels into the last one.
-    Merge,
-    /// Also rewrites the tables that are on the last level already.
+    /// Merges all levels into the last one, without reading blobs.
+    Flatten,
+    /// Also drops every expired row.
+    Purge,
+    /// Rewrites every table, and drops the expired rows that it meets.
     Rewrite,
-    /// Also moves the live blobs out of the oldest blob files.
+    /// Rewrites every table, and moves the live blobs out of the oldest blob files.
     Relocate(Relocation),
+}
+
+impl Purpose {
+    /// Returns whether the compaction drops expired rows, however many blobs it must read for that.
+    pub(super) fn filters(self) -> bool {
+        matches!(self, Self::Purge | Self::Rewrite)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +67,7 @@ impl RocksDb {
         let usage = Usage::of(db, &[kind])?;
         let blob_bytes = match purpose {
             Purpose::Relocate(relocation) => relocation.bytes,
-            _ if expiry::KINDS.contains(&kind) => usage.live_bytes(),
+            _ if purpose.filters() && expiry::KINDS.contains(&kind) => usage.live_bytes(),
             _ => 0,
         };
         let part_bytes = PART_BYTES / (1 + blob_bytes / usage.table_bytes.max(1)) as usize;
@@ -66,12 +75,10 @@ impl RocksDb {
         let is_inside = |end: &&[u8]| first < Some(end) && last.is_none_or(|last| *end < last);
         let inner = ends.iter().map(Vec::as_slice).filter(is_inside).map(Some);
         let bounds = Vec::from_iter([first].into_iter().chain(inner).chain([last]));
-        if let Purpose::Relocate(relocation) = purpose {
-            self.database.blobs.set_relocating_bytes(relocation.bytes.max(1));
-        }
+        self.database.blobs.set_running(Some(purpose));
         let mut parts = bounds.array_windows().take_while(|_| proceed());
         let compacted = parts.try_for_each(|part| compact_part(db, kind, *part, purpose, proceed));
-        self.database.blobs.set_relocating_bytes(0);
+        self.database.blobs.set_running(None);
         compacted?;
         // A manual compaction doesn't return errors.
         check_damage(db)?;
@@ -92,7 +99,14 @@ fn compact_part(
 ) -> EngineResult<()> {
     let family = family(db, &[kind as u8])?;
     let (last_level, relocated_share) = match purpose {
-        Purpose::Merge => (BottommostLevelCompaction::IfHaveCompactionFilter, 0.0),
+        Purpose::Flatten => (BottommostLevelCompaction::Skip, 0.0),
+        // The other modes skip the output of a concurrent automatic compaction, which may have had no filter.
+        Purpose::Purge
+            if expiry::KINDS.contains(&kind) && Usage::of(db, &expiry::KINDS)?.blob_bytes > 0 =>
+        {
+            (BottommostLevelCompaction::Force, 0.0)
+        }
+        Purpose::Purge => (BottommostLevelCompaction::IfHaveCompactionFilter, 0.0),
         Purpose::Rewrite => (BottommostLevelCompaction::ForceOptimized, 0.0),
         Purpose::Relocate(Relocation { last_file, .. }) => {
             let share = blobs::share_through(&blobs::list(db, kind)?, last_file);

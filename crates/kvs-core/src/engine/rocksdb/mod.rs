@@ -22,6 +22,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -162,7 +163,7 @@ pub struct RocksDb {
     counts: Option<Options>,
     filters: Filters,
     levels: Levels,
-    blob_schedule: Mutex<Schedule>,
+    blob_schedules: Mutex<BTreeMap<RowKind, Schedule>>,
     latency: ReadLatency,
     reclaimer: Reclaimer,
     write_buffer_bytes: u64,
@@ -235,7 +236,7 @@ impl RocksDb {
             counts,
             filters: Filters::new(tuning.block_cache_bytes),
             levels: Levels::new(level_sizes),
-            blob_schedule: Mutex::default(),
+            blob_schedules: Mutex::default(),
             latency: ReadLatency::default(),
             reclaimer: Reclaimer::new(reclaim_unit),
             write_buffer_bytes: reclaim_unit,
@@ -541,7 +542,7 @@ impl Engine for RocksDb {
         self.database.to_write(Wait::Allowed, &self.dir)?;
         self.enable_blob_files();
         for kind in RowKind::ALL {
-            self.compact_kind(kind, [None, None], Purpose::Merge, proceed)?;
+            self.compact_kind(kind, [None, None], Purpose::Purge, proceed)?;
         }
         self.purge_blobs(proceed)
     }

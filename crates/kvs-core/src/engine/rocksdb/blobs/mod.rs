@@ -6,11 +6,12 @@
 //! - Its garbage collection relocates a fixed share of the blobs, however few are garbage. That stays off, and `gc`
 //!   decides when to relocate.
 //! - It reads every blob to show it to the compaction filter. So with many blobs, only manual compactions drop expired
-//!   rows. `gc` and the [`Reclaimer`](crate::engine::reclaim::Reclaimer) start those.
+//!   rows. `audit` and the [`Reclaimer`](crate::engine::reclaim::Reclaimer) start those.
 //!
 //! A ring writes blob files from feature level 5 on. An engine doesn't know the level while it opens, so it always starts
 //! without them. `check` verifies a blob file.
 
+mod audit;
 mod check;
 mod gc;
 mod levels;
@@ -23,7 +24,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use rocksdb::{Cache, DB, DBCompressionType, Options, properties};
 
+use super::compaction::Purpose;
 use super::family;
+use crate::engine::reclaim::GARBAGE_SHARE_MIN;
 use crate::engine::{Engine, EngineError, EngineResult, expiry};
 use crate::format::stored_key::RowKind;
 pub(super) use check::BlobCheck;
@@ -50,7 +53,9 @@ pub(super) struct BlobState {
     is_enabled: AtomicBool,
     /// Whether there were few blobs at the last [measurement](Self::measure).
     are_few: AtomicBool,
-    /// The live bytes that the running compaction may relocate.
+    /// Whether the running manual compaction is meant to drop expired rows.
+    is_filtering: AtomicBool,
+    /// The live bytes that it may relocate.
     relocating_bytes: AtomicU64,
 }
 
@@ -79,14 +84,17 @@ impl BlobState {
 
     /// Returns whether a compaction should drop expired rows, and therefore read each blob that it meets.
     pub(super) fn allows_filter(&self, is_manual: bool) -> bool {
-        self.are_few.load(Relaxed) || is_manual && self.relocating_bytes() == 0
+        self.are_few.load(Relaxed) || is_manual && self.is_filtering.load(Relaxed)
     }
 
     pub(super) fn relocating_bytes(&self) -> u64 {
         self.relocating_bytes.load(Relaxed)
     }
 
-    pub(super) fn set_relocating_bytes(&self, bytes: u64) {
+    /// Records the purpose of the manual compaction that starts, or `None` when it has finished.
+    pub(super) fn set_running(&self, purpose: Option<Purpose>) {
+        self.is_filtering.store(purpose.is_some_and(Purpose::filters), Relaxed);
+        let bytes = if let Some(Purpose::Relocate(round)) = purpose { round.bytes } else { 0 };
         self.relocating_bytes.store(bytes, Relaxed);
     }
 
@@ -126,6 +134,12 @@ impl Usage {
     pub(super) fn live_bytes(&self) -> u64 {
         self.blob_bytes.saturating_sub(self.garbage_bytes)
     }
+}
+
+/// Returns whether it pays to rewrite `kept_bytes` in order to free `garbage_bytes`.
+fn is_worthwhile(garbage_bytes: u64, kept_bytes: u64, bytes_min: u64) -> bool {
+    garbage_bytes >= bytes_min
+        && garbage_bytes as f64 >= (garbage_bytes + kept_bytes) as f64 * GARBAGE_SHARE_MIN
 }
 
 /// A live blob file.

@@ -46,6 +46,12 @@ fn fill(db: &RocksDb, numbers: std::ops::Range<u32>, expires: impl Fn(u32) -> bo
     settle(db);
 }
 
+fn fill_small(db: &RocksDb) {
+    let mut small = WriteSet::default();
+    (1_000..31_000).for_each(|n| small.stored(&key(n), Some(b"small")));
+    db.write(&small, false, Wait::Allowed).unwrap();
+}
+
 fn settle(db: &RocksDb) {
     db.flush().unwrap();
     db.database.writable().unwrap().wait_for_compact(&WaitForCompactOptions::default()).unwrap();
@@ -146,15 +152,25 @@ fn expired_blobs_are_dropped_although_automatic_compactions_keep_them() {
 #[test]
 fn expired_blobs_are_found_among_many_small_rows() {
     let (_dir, db) = open();
-    let mut small = WriteSet::default();
-    (1_000..31_000).for_each(|n| small.stored(&key(n), Some(b"small")));
-    db.write(&small, false, Wait::Allowed).unwrap();
+    fill_small(&db);
     fill(&db, 0..600, |_| false);
     reclaim(&db);
     db.database.horizon.set_limit(Some(EXPIRY_MS));
     fill(&db, 600..1_000, |_| true);
     reclaim(&db);
     assert!(stored(&db) < 650, "{}", stored(&db));
+}
+
+#[test]
+fn a_few_deleted_blobs_are_found_among_many_small_rows() {
+    let (_dir, db) = open();
+    fill_small(&db);
+    fill(&db, 0..300, |_| false);
+    db.compact().unwrap();
+    reclaim(&db);
+    (0..250).for_each(|n| delete(&db, &key(n)).unwrap());
+    (0..4).for_each(|_| reclaim(&db));
+    assert!(stored(&db) < 100, "{}", stored(&db));
 }
 
 #[test]
