@@ -21,7 +21,7 @@ use crate::scan::Order;
 /// The garbage ratio at which tables are compacted.
 pub(super) const GARBAGE_SHARE_MIN: f64 = 1.0 / 3.0;
 /// Garbage below this fraction (1/n) of a write buffer is not compacted.
-const BUFFER_PART_MIN: u64 = 16;
+pub(super) const BUFFER_PART_MIN: u64 = 16;
 /// A memtable that hardly grows is flushed once it has this many times that size.
 const IDLE_FLUSH_FACTOR: u64 = 2;
 /// How often a key range is halved for sampling, which gives up to 32 samples.

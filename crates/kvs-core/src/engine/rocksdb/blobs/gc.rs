@@ -11,11 +11,12 @@ use super::super::compaction::{Purpose, Relocation};
 use super::audit::Audits;
 use super::{BlobFile, Usage, is_worthwhile, list};
 use crate::data_dir::space::DiskReserve;
+use crate::engine::reclaim::BUFFER_PART_MIN;
 use crate::engine::{EngineError, EngineResult};
 use crate::format::stored_key::RowKind;
 
-/// Each file counts as garbage of this fraction (1/n) of a write buffer. Small files thus get merged, although their
-/// blobs are live.
+/// Once there are this many files, each counts as garbage of this fraction (1/n) of a write buffer. Small files thus get merged,
+/// although their blobs are live.
 const FILE_COST_PART: u64 = 32;
 /// A round may always relocate this many write buffers, which the reserve covers.
 const ROUND_BUFFERS_MIN: u64 = 4;
@@ -91,7 +92,7 @@ impl RocksDb {
         schedule: &mut Schedule,
         proceed: &dyn Fn() -> bool,
     ) -> EngineResult<()> {
-        let bytes_min = ROUND_BUFFERS_MIN * self.write_buffer_bytes;
+        let bytes_min = self.write_buffer_bytes / BUFFER_PART_MIN;
         if let Some(purpose) = schedule.audits.take_due(kind, &Usage::of(db, &[kind])?, bytes_min) {
             self.compact_kind(kind, [None, None], purpose, proceed)?;
         }
@@ -109,10 +110,12 @@ impl RocksDb {
     fn plan_if_due(&self, db: &DB, kind: RowKind) -> EngineResult<Option<Gc>> {
         let (usage, buffer_bytes) = (Usage::of(db, &[kind])?, self.write_buffer_bytes);
         // Each compaction of a round leaves a file, so several rounds would only make more small files.
-        let merges = usage.blob_files > 0 && usage.live_bytes() <= self.round_bytes_max();
+        let merges =
+            usage.blob_files >= FILE_COST_PART && usage.live_bytes() <= self.round_bytes_max();
         let file_cost = if merges { buffer_bytes / FILE_COST_PART } else { 0 };
         let garbage_bytes = usage.garbage_bytes + usage.blob_files * file_cost;
-        match is_worthwhile(garbage_bytes, usage.table_bytes + usage.live_bytes(), buffer_bytes) {
+        let kept_bytes = usage.table_bytes + usage.live_bytes();
+        match is_worthwhile(garbage_bytes, kept_bytes, buffer_bytes / BUFFER_PART_MIN) {
             true => Gc::through(db, kind, |file| merges || file.garbage_bytes > 0),
             false => Ok(None),
         }
