@@ -383,7 +383,6 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
         Rule::LogReserve => Some(29),
         Rule::AbandonedPops => Some(1659),
         Rule::LostWatches => Some(2),
-        Rule::FreshSharedReads => Some(4),
         _ => None,
     }
 }
