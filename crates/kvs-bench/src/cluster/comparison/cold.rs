@@ -20,7 +20,10 @@ const READ_TIME: Duration = Duration::from_millis(1);
 const CLIENTS: usize = 64;
 /// The budget gives kvs a block cache of 41 MiB, write buffers of 14 MiB and blocks of 4 KiB. Kvrocks gets the same.
 const KVS_FLAGS: [&str; 2] = ["--memory", "256MiB"];
-const KVROCKS_FLAGS: [&str; 6] = [
+/// Kvrocks reads on its workers, so it gets as many as kvs has reader threads.
+const KVROCKS_FLAGS: [&str; 8] = [
+    "--workers",
+    "16",
     "--rocksdb.block_cache_size",
     "41",
     "--rocksdb.write_buffer_size",
