@@ -210,7 +210,7 @@ async fn a_command_on_many_members_reads_them_together() {
 async fn a_transaction_reads_the_headers_of_its_keys_together() {
     let (disk, kvs, _board) = open(false).await;
     disk.expect_together(CLIENTS);
-    kvs.transaction(players(CLIENTS), &CallOptions::default()).await.unwrap();
+    let _open = kvs.transaction(players(CLIENTS), &CallOptions::default()).await.unwrap();
     disk.assert_read_together();
 }
 
