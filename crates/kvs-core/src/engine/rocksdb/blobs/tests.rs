@@ -169,7 +169,8 @@ fn a_few_deleted_blobs_are_found_among_many_small_rows() {
     db.compact().unwrap();
     reclaim(&db);
     (0..250).for_each(|n| delete(&db, &key(n)).unwrap());
-    (0..4).for_each(|_| reclaim(&db));
+    // No flush, because RocksDB would compact a table of tombstones without an audit.
+    (0..16).for_each(|_| db.reclaim_space(&|| true).unwrap());
     assert!(stored(&db) < 100, "{}", stored(&db));
 }
 
