@@ -9,10 +9,11 @@ use std::time::Duration;
 use super::{EngineError, EngineResult};
 use crate::env::{Clock, SystemClock};
 
-/// The number of reads in one measurement window.
-pub(super) const WINDOW_READS: u64 = 4_096;
-/// The time that one window may take: about 50 µs a read, which is less than a disk needs.
-const WINDOW_MICROS_MAX: u64 = 200_000;
+/// The number of reads in one measurement window. It is small, because the reads of the first window all pay for the blocking pool,
+/// and make their entities cold.
+pub(super) const WINDOW_READS: u64 = 256;
+/// The time that one window may take: 50 µs a read, which is less than a disk needs.
+const WINDOW_MICROS_MAX: u64 = 50 * WINDOW_READS;
 
 /// The latency of recent point reads. It counts as high until a whole window of reads was fast, and again as soon as a
 /// window has used up its time. Concurrent updates may lose a few counts, which does no harm.
@@ -57,11 +58,11 @@ mod tests {
     #[test]
     fn a_whole_fast_window_lowers_it_and_a_few_slow_reads_raise_it() {
         let latency = ReadLatency::default();
-        let (page_cache, disk) = (Duration::from_micros(10), Duration::from_millis(10));
+        let (page_cache, disk) = (Duration::from_micros(10), Duration::from_millis(1));
         for (reads, took, is_low) in [
             (WINDOW_READS - 1, page_cache, false),
             (1, page_cache, true),
-            (20, disk, true),
+            (12, disk, true),
             (1, disk, false),
             (WINDOW_READS - 1, page_cache, false),
             (1, page_cache, true),
