@@ -15,12 +15,15 @@ const FLATTEN_PASSES_MIN: u64 = 12;
 const FLATTEN_BYTES_PER_PASS: u64 = 5 << 20;
 /// The most passes between two audits for expired values, which read every blob: about a day.
 const EXPIRY_PASSES_MAX: u64 = 17_000;
+/// The most passes before the first of them: about an hour, so that daily restarts don't prevent it.
+const FIRST_EXPIRY_PASSES_MAX: u64 = 720;
 
 /// What has happened since the last audits of a kind, or since the engine was opened.
 #[derive(Default)]
 pub(super) struct Audits {
     flatten_passes: u64,
     expiry_passes: u64,
+    has_audited_expiry: bool,
     /// The least size of the live blobs since the last audit for expired values.
     live_bytes_min: Option<u64>,
 }
@@ -40,9 +43,11 @@ impl Audits {
         self.expiry_passes += 1;
         let may_find = |kept| is_worthwhile(live_bytes - kept, usage.table_bytes + kept, bytes_min);
 
-        let unexpired_bytes = if self.expiry_passes < EXPIRY_PASSES_MAX { least_bytes } else { 0 };
+        let passes_max =
+            if self.has_audited_expiry { EXPIRY_PASSES_MAX } else { FIRST_EXPIRY_PASSES_MAX };
+        let unexpired_bytes = if self.expiry_passes < passes_max { least_bytes } else { 0 };
         if expiry::KINDS.contains(&kind) && may_find(unexpired_bytes) {
-            *self = Self::default();
+            *self = Self { has_audited_expiry: true, ..Self::default() };
             return Some(Purpose::Rewrite);
         }
         let passes = FLATTEN_PASSES_MIN.max(usage.table_bytes / FLATTEN_BYTES_PER_PASS);

@@ -162,6 +162,15 @@ fn expired_blobs_are_found_among_many_small_rows() {
 }
 
 #[test]
+fn expired_blobs_are_sought_an_hour_after_a_start_and_then_daily() {
+    let usage = Usage { table_bytes: 1, blob_bytes: 100, garbage_bytes: 0, blob_files: 1 };
+    let mut audits = audit::Audits::default();
+    let due = (1..=20_000)
+        .filter(|_| audits.take_due(RowKind::Entity, &usage, 1).is_some_and(Purpose::filters));
+    assert_eq!(Vec::from_iter(due), [720, 17_720]);
+}
+
+#[test]
 fn a_few_deleted_blobs_are_found_among_many_small_rows() {
     let (_dir, db) = open();
     fill_small(&db);
@@ -212,6 +221,30 @@ fn many_small_blob_files_are_merged() {
     assert_eq!(files(), 40);
     reclaim(&db);
     assert!(files() < 5 && all(&db).unwrap().len() == 40);
+}
+
+#[test]
+fn each_round_frees_only_its_own_files() {
+    let (_dir, db) = open();
+    fill(&db, 0..300, |_| false);
+    (0..300).step_by(2).for_each(|n| delete(&db, &key(n)).unwrap());
+    let compact = |purpose| {
+        settle(&db);
+        db.compact_kind(RowKind::Entity, [None, None], purpose, &|| true).unwrap();
+    };
+    compact(Purpose::Flatten);
+    let files = || list(db.database.writable().unwrap(), RowKind::Entity).unwrap();
+    let last_file = files().last().unwrap().number;
+    let left = || Vec::from_iter(files().into_iter().filter(|file| file.number <= last_file));
+    let mut rounds = 0;
+    while let Some(round) = gc::next_round(&left(), 40 * VALUE_BYTES) {
+        let kept = left().iter().filter(|file| file.number > round.last_file).count();
+        compact(Purpose::Relocate(round));
+        assert_eq!(left().len(), kept);
+        rounds += 1;
+    }
+    assert!(rounds > 2 && stored(&db) < 160, "{rounds} rounds left {}", stored(&db));
+    assert!((1..300).step_by(2).all(|n| get(&db, &key(n)).unwrap() == Some(row(n, None))));
 }
 
 #[test]
