@@ -4,6 +4,7 @@ use kvs_model::explore::{Setting, explore};
 use kvs_model::logs::LOGS;
 use kvs_model::protocol::Protocol;
 use kvs_model::records::RECORDS;
+use kvs_model::transactions::TRANSACTIONS;
 
 const STATES_MAX: usize = 4_000_000;
 
@@ -67,4 +68,11 @@ fn logs_are_safe_with_all_rules() {
 #[test]
 fn records_are_safe_with_all_rules() {
     assert_safe(&RECORDS, &EXHAUSTED_RECORDS);
+}
+
+#[test]
+fn transactions_are_safe_with_all_rules_and_need_each() {
+    let scenarios = Vec::from_iter(TRANSACTIONS.scenario_names());
+    assert_safe(&TRANSACTIONS, &scenarios);
+    each_rule_is_needed(&TRANSACTIONS, &scenarios);
 }

@@ -154,7 +154,7 @@ pub(super) const LAYERS: &[Layer] = &[
     ),
     row(
         "kvs-model",
-        "model checking of the log and record protocols; the `kvs-model` binary",
+        "model checking of the protocols for logs, records and transactions; the `kvs-model` binary",
         &["kvs-rng"],
     ),
     row(
