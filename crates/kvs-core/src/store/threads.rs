@@ -10,8 +10,9 @@ use tokio::sync::Semaphore;
 use crate::env::blocking;
 use crate::memory::MemoryBudget;
 
-/// The memory budget allows one thread per this many bytes.
-const BUDGET_BYTES_PER_THREAD: u64 = 16 << 20;
+/// The memory budget allows one reader thread and one writer thread per this many bytes. Only reads gain from more threads.
+const BUDGET_BYTES_PER_READER: u64 = 16 << 20;
+const BUDGET_BYTES_PER_WRITER: u64 = 64 << 20;
 /// The size of tokio's blocking pool.
 const THREADS_MAX: u64 = 512;
 
@@ -22,15 +23,27 @@ pub(super) struct Threads(Option<Arc<Semaphore>>);
 /// No limit besides that of the pool.
 pub(super) static UNLIMITED: Threads = Threads(None);
 
-/// Returns the number of threads that the memory budget allows, if there is one.
-pub(super) fn limit() -> Option<usize> {
-    let threads = MemoryBudget::current()?.bytes() / BUDGET_BYTES_PER_THREAD;
+/// Returns the number of reader threads that the memory budget allows, if there is one.
+pub(super) fn readers_max() -> Option<usize> {
+    limit(BUDGET_BYTES_PER_READER)
+}
+
+fn limit(budget_bytes_per_thread: u64) -> Option<usize> {
+    let threads = MemoryBudget::current()?.bytes() / budget_bytes_per_thread;
     Some(threads.min(THREADS_MAX) as usize)
 }
 
 impl Threads {
-    pub(super) fn within_budget() -> Self {
-        Self(limit().map(|threads| Arc::new(Semaphore::new(threads))))
+    pub(super) fn readers() -> Self {
+        Self::new(readers_max())
+    }
+
+    pub(super) fn writers() -> Self {
+        Self::new(limit(BUDGET_BYTES_PER_WRITER))
+    }
+
+    fn new(limit: Option<usize>) -> Self {
+        Self(limit.map(|threads| Arc::new(Semaphore::new(threads))))
     }
 
     /// Runs `job` on the blocking pool, once the limit allows it.
