@@ -136,7 +136,7 @@ fn write_blobs(engine: &dyn Engine) {
 }
 
 #[test]
-fn the_verifier_finds_damage_anywhere_in_a_cached_blob_file() {
+fn the_verifier_finds_damage_anywhere_in_a_blob_file() {
     let dir = tempdir().unwrap();
     let engine = &*ROCKSDB(dir.path()).unwrap();
     write_blobs(engine);

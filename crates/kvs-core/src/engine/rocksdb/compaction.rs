@@ -22,9 +22,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) enum Purpose {
     /// Merges all levels into the last one, without reading blobs.
     Flatten,
-    /// Also drops every expired row.
+    /// Also drops every expired row, even from the output of a concurrent automatic compaction.
     Purge,
-    /// Rewrites every table, and drops the expired rows that it meets.
+    /// Rewrites every table that existed at its start, and drops the expired rows in those.
     Rewrite,
     /// Rewrites every table, and moves the live blobs out of the oldest blob files.
     Relocate(Relocation),

@@ -107,8 +107,7 @@ impl Tuning {
     pub fn options(&self) -> Options {
         let mut blocks = filters::table_format(filters::needs_partitions(self.block_cache_bytes));
         // The cache's shards have at least 32 MiB, so they hold whole filters too.
-        let cache = Cache::new_hyper_clock_cache(self.block_cache_bytes, 0);
-        blocks.set_block_cache(&cache);
+        blocks.set_block_cache(&Cache::new_hyper_clock_cache(self.block_cache_bytes, 0));
         blocks.set_pin_top_level_index_and_filter(true);
         blocks.set_cache_index_and_filter_blocks(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
@@ -122,7 +121,7 @@ impl Tuning {
         options.set_write_buffer_size(self.write_buffer_bytes / 2);
         options.set_db_write_buffer_size(self.write_buffer_bytes);
         set_level_sizes(&mut options, self.level_sizes());
-        blobs::configure(&mut options, &cache);
+        blobs::configure(&mut options);
         // Most lookups miss the memtable, so a bloom filter pays off. The filters of all column families, even empty
         // ones, count towards the size above.
         options.set_memtable_prefix_bloom_ratio(0.02);
@@ -405,7 +404,10 @@ impl Engine for RocksDb {
             };
             of_kind = Some((key.first(), family));
             match mutation {
-                Mutation::Put(value) => batch.put_cf(family, key, value),
+                Mutation::Put(value) => {
+                    self.database.blobs.note_put(key, value);
+                    batch.put_cf(family, key, value);
+                }
                 Mutation::Delete => batch.delete_cf(family, key),
                 Mutation::DeleteThrough(last) => {
                     batch.delete_range_cf(family, key, &[last, &[0]].concat());

@@ -4,7 +4,7 @@
 //! blobs, and RocksDB can only select the oldest files for that. Their keys may be anywhere, so the space is freed only after
 //! all tables have been compacted. GC therefore runs in rounds, each of which relocates only what the disk can hold twice.
 
-use rocksdb::DB;
+use rocksdb::{DB, properties};
 
 use super::super::RocksDb;
 use super::super::compaction::{Purpose, Relocation};
@@ -61,7 +61,7 @@ impl RocksDb {
     pub(in super::super) fn reclaim_blobs(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
         let Some(db) = self.database.writable() else { return Ok(()) };
         let mut schedules = self.blob_schedules.lock();
-        for kind in RowKind::ALL {
+        for kind in RowKind::ALL.into_iter().take_while(|_| proceed()) {
             let schedule = schedules.entry(kind).or_default();
             if schedule.passes_to_skip > 0 {
                 schedule.passes_to_skip -= 1;
@@ -92,16 +92,33 @@ impl RocksDb {
         schedule: &mut Schedule,
         proceed: &dyn Fn() -> bool,
     ) -> EngineResult<()> {
-        let bytes_min = self.write_buffer_bytes / BUFFER_PART_MIN;
-        if let Some(purpose) = schedule.audits.take_due(kind, &Usage::of(db, &[kind])?, bytes_min) {
-            self.compact_kind(kind, [None, None], purpose, proceed)?;
-        }
+        self.audit_if_due(db, kind, &mut schedule.audits, proceed)?;
         let gc = match schedule.gc.take() {
             None => self.plan_if_due(db, kind)?,
             running => running,
         };
         if let Some(gc) = gc {
             schedule.gc = self.run_round(db, kind, gc, proceed)?;
+        }
+        Ok(())
+    }
+
+    fn audit_if_due(
+        &self,
+        db: &DB,
+        kind: RowKind,
+        audits: &mut Audits,
+        proceed: &dyn Fn() -> bool,
+    ) -> EngineResult<()> {
+        let before = Usage::of(db, &[kind])?;
+        audits.count_pass(&before, self.database.blobs.take_expiring_bytes(kind));
+        let due = audits.due(kind, &before, self.write_buffer_bytes / BUFFER_PART_MIN);
+        let Some(purpose) = due else { return Ok(()) };
+        // Writers wait for automatic compactions, which wait for the audit. They find deleted and replaced values too.
+        let continues = || proceed() && (purpose.filters() || !delays_writes(db));
+        self.compact_kind(kind, [None, None], purpose, &continues)?;
+        if proceed() {
+            audits.finish(purpose, &before, &Usage::of(db, &[kind])?);
         }
         Ok(())
     }
@@ -153,6 +170,10 @@ impl RocksDb {
         let disk = DiskReserve::new(Some(self.dir.path())).room();
         disk.map_or(0, |it| it.free.saturating_sub(it.reserve + self.working_bytes))
     }
+}
+
+fn delays_writes(db: &DB) -> bool {
+    db.property_int_value(properties::ACTUAL_DELAYED_WRITE_RATE).is_ok_and(|rate| rate > Some(0))
 }
 
 /// Chooses the oldest `files` whose live blobs fit in `bytes_max`, and at least one.

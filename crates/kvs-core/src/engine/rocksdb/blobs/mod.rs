@@ -22,12 +22,13 @@ use std::ffi::CStr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use rocksdb::{Cache, DB, DBCompressionType, Options, properties};
+use rocksdb::{DB, DBCompressionType, Options, properties};
 
 use super::compaction::Purpose;
 use super::family;
 use crate::engine::reclaim::GARBAGE_SHARE_MIN;
 use crate::engine::{Engine, EngineError, EngineResult, expiry};
+use crate::format::envelope::Envelope;
 use crate::format::stored_key::RowKind;
 pub(super) use check::BlobCheck;
 pub(super) use gc::{Schedule, share_through};
@@ -38,11 +39,13 @@ const VALUE_BYTES_MIN: u64 = 16 << 10;
 /// Automatic compactions drop expired rows while the kinds that expire have at most this many bytes of blobs.
 const FILTERED_BYTES_MAX: u64 = 16 << 20;
 
-/// Sets the options of blob files, without turning them on. Their values share `cache` with the blocks.
-pub(super) fn configure(options: &mut Options, cache: &Cache) {
+/// Sets the options of blob files, without turning them on.
+///
+/// Only the page cache keeps their values. In the block cache, values of 1 MiB took a node a third beyond a budget of 256 MiB,
+/// and were read no faster.
+pub(super) fn configure(options: &mut Options) {
     options.set_min_blob_size(VALUE_BYTES_MIN);
     options.set_blob_compression_type(DBCompressionType::Lz4);
-    options.set_blob_cache(cache);
 }
 
 /// The state that the engine shares with its compaction filters.
@@ -55,8 +58,10 @@ pub(super) struct BlobState {
     are_few: AtomicBool,
     /// Whether the running manual compaction is meant to drop expired rows.
     is_filtering: AtomicBool,
-    /// The live bytes that it may relocate.
+    /// The live bytes that the running manual compaction may relocate.
     relocating_bytes: AtomicU64,
+    /// For each kind that expires, the size of the large values with a TTL that were written since the last pass.
+    expiring_bytes: [AtomicU64; expiry::KINDS.len()],
 }
 
 impl BlobState {
@@ -96,6 +101,25 @@ impl BlobState {
         self.is_filtering.store(purpose.is_some_and(Purpose::filters), Relaxed);
         let bytes = if let Some(Purpose::Relocate(round)) = purpose { round.bytes } else { 0 };
         self.relocating_bytes.store(bytes, Relaxed);
+    }
+
+    /// Counts a written row, if it is large and has a TTL.
+    #[inline]
+    pub(super) fn note_put(&self, key: &[u8], value: &[u8]) {
+        if value.len() as u64 >= VALUE_BYTES_MIN
+            && let Some(bytes) = key.first().and_then(|kind| self.expiring_bytes_of(*kind))
+            && Envelope::decode(value).is_ok_and(|it| it.expires_at_ms.is_some())
+        {
+            bytes.fetch_add(value.len() as u64, Relaxed);
+        }
+    }
+
+    fn take_expiring_bytes(&self, kind: RowKind) -> u64 {
+        self.expiring_bytes_of(kind as u8).map_or(0, |bytes| bytes.swap(0, Relaxed))
+    }
+
+    fn expiring_bytes_of(&self, kind: u8) -> Option<&AtomicU64> {
+        self.expiring_bytes.get(expiry::KINDS.iter().position(|it| *it as u8 == kind)?)
     }
 
     pub(super) fn measure(&self, db: &DB) -> EngineResult<()> {

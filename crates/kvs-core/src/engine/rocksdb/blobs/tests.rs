@@ -161,17 +161,41 @@ fn expired_blobs_are_found_among_many_small_rows() {
     assert!(stored(&db) < 650, "{}", stored(&db));
 }
 
-#[test]
-fn expired_blobs_are_sought_an_hour_after_a_start_and_then_daily() {
+/// Returns the passes in which audits of one kind run, if all others find nothing.
+fn audited_passes(filters: bool, passes: u64) -> Vec<u64> {
     let usage = Usage { table_bytes: 1, blob_bytes: 100, garbage_bytes: 0, blob_files: 1 };
     let mut audits = audit::Audits::default();
-    let due = (1..=20_000)
-        .filter(|_| audits.take_due(RowKind::Entity, &usage, 1).is_some_and(Purpose::filters));
-    assert_eq!(Vec::from_iter(due), [720, 17_720]);
+    let is_audited = |_: &u64| {
+        audits.count_pass(&usage, 0);
+        let due = audits.due(RowKind::Entity, &usage, 1);
+        due.inspect(|it| audits.finish(*it, &usage, &usage)).map(Purpose::filters) == Some(filters)
+    };
+    (1..=passes).filter(is_audited).collect()
 }
 
 #[test]
-fn a_few_deleted_blobs_are_found_among_many_small_rows() {
+fn expired_blobs_are_sought_an_hour_after_a_start_and_then_daily() {
+    assert_eq!(audited_passes(true, 20_000), [720, 17_720]);
+}
+
+#[test]
+fn audits_that_find_nothing_become_rarer() {
+    assert_eq!(audited_passes(false, 600), [12, 36, 84, 180, 372, 564]);
+}
+
+#[test]
+fn new_blobs_without_a_ttl_cause_no_audit() {
+    let (_dir, db) = open();
+    fill(&db, 0..600, |_| false);
+    reclaim(&db);
+    fill(&db, 600..1_000, |_| false);
+    let read = counted(&db, Ticker::BlobDbBlobFileBytesRead);
+    reclaim(&db);
+    assert_eq!(counted(&db, Ticker::BlobDbBlobFileBytesRead), read);
+}
+
+#[test]
+fn deleted_blobs_are_found_among_many_small_rows() {
     let (_dir, db) = open();
     fill_small(&db);
     fill(&db, 0..300, |_| false);
