@@ -2,7 +2,7 @@
 
 use super::World;
 use super::bucket::{Intent, Lease, Lock};
-use super::message::{Body, Grant, Reply, Request};
+use super::message::{Body, Grant, Reply, Request, Wait};
 
 impl World {
     /// Returns whether `request` has to wait for the lock of `branch`.
@@ -16,7 +16,7 @@ impl World {
         match request {
             Request::Lock => {
                 let grant = bucket.grant(id, true);
-                self.send(id, branch, Body::Reply(Reply::Locked(grant)), false);
+                self.send(id, branch, Body::Reply(Reply::Locked(grant)), Wait::Nothing);
             }
             Request::Prepare(grant) => {
                 if bucket.holds(grant.lease) || !self.setting.rules.leased_prepares {
@@ -29,8 +29,8 @@ impl World {
             }
             Request::Commit(lease) => {
                 self.finish(id, branch, lease, true);
-                let syncs = self.setting.rules.synced_finishes;
-                self.send(id, branch, Body::Reply(Reply::Finished), syncs);
+                let wait = Wait::sync_if(self.setting.rules.synced_finishes);
+                self.send(id, branch, Body::Reply(Reply::Finished), wait);
             }
             Request::Abort(lease) => self.finish(id, branch, lease, false),
         }
@@ -42,20 +42,20 @@ impl World {
         let row = plan.writes(branch).then(|| grant.row.written_by(id));
         let has_intent = row.is_some() || rules.read_intents && !plan.is_read_only();
         if has_intent {
-            bucket.commit(|state| state.intents[id] = Some(Intent { lease, row }));
+            bucket.submit(|state| state.intents[id] = Some(Intent { lease, row }));
             bucket.lock = Some(Lock { id, lease, expires: !rules.lasting_locks });
-        } else {
+        } else if plan.is_read_only() {
             bucket.release(lease);
         }
-        let syncs = has_intent && rules.synced_intents;
-        self.send(id, branch, Body::Reply(Reply::Prepared(grant)), syncs);
+        let wait = Wait::sync_if(has_intent && rules.synced_intents);
+        self.send(id, branch, Body::Reply(Reply::Prepared(grant)), wait);
     }
 
     /// Applies or discards the intent of `lease`, if it is still there.
     fn finish(&mut self, id: usize, branch: usize, lease: Lease, is_committed: bool) {
         let bucket = &mut self.buckets[branch];
         let Some(intent) = bucket.state.intents[id].filter(|it| it.lease == lease) else { return };
-        bucket.commit(|state| {
+        bucket.submit(|state| {
             state.intents[id] = None;
             state.row = intent.row.filter(|_| is_committed).unwrap_or(state.row);
         });

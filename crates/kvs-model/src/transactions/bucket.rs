@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::message::{Grant, Message};
+use super::message::{Grant, Message, Wait};
 use super::setting::{BUCKETS_MAX, TRANSACTIONS_MAX};
 
 /// Identifies one hold of a bucket's lock. It is never reused.
@@ -46,8 +46,11 @@ pub(super) struct Lock {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Bucket {
+    /// Includes the entries that aren't committed yet.
     pub(super) state: State,
-    /// The earlier states to which a power failure may return the log. It is empty once the log is synced.
+    /// The states before each uncommitted entry. A failover may return the log to any of them.
+    pub(super) uncommitted: Vec<State>,
+    /// The states to which a power failure may return the log. It is empty once the log is synced.
     pub(super) unsynced: Vec<State>,
     /// The state in a backup.
     pub(super) cut: Option<State>,
@@ -57,8 +60,7 @@ pub(super) struct Bucket {
     pub(super) lock: Option<Lock>,
     /// For each decision, the branches that have finished.
     pub(super) finished: [[bool; BUCKETS_MAX]; TRANSACTIONS_MAX],
-    /// The messages that wait for the next sync.
-    pub(super) held: BTreeSet<Message>,
+    unsent: BTreeSet<(Wait, Message)>,
 }
 
 impl Bucket {
@@ -77,28 +79,56 @@ impl Bucket {
         self.lock.take_if(|lock| lock.lease == lease);
     }
 
-    /// Commits an entry, without a sync.
-    pub(super) fn commit(&mut self, entry: impl FnOnce(&mut State)) {
+    pub(super) fn committed(&self) -> State {
+        self.uncommitted.first().copied().unwrap_or(self.state)
+    }
+
+    /// Appends an entry to the log.
+    pub(super) fn submit(&mut self, entry: impl FnOnce(&mut State)) {
+        self.uncommitted.push(self.state);
         self.unsynced.push(self.state);
         entry(&mut self.state);
     }
 
-    /// Syncs the log, and returns the messages that have waited for that.
-    pub(super) fn sync(&mut self) -> BTreeSet<Message> {
-        self.unsynced.clear();
-        std::mem::take(&mut self.held)
+    pub(super) fn commit(&mut self) {
+        self.uncommitted.clear();
     }
 
-    /// Replaces the owner. The new one commits an entry of its own before it serves.
-    pub(super) fn take_over(&mut self, loads_intents: bool) {
-        let mut intents = self.state.intents.into_iter().enumerate();
+    pub(super) fn sync(&mut self) {
+        self.commit();
+        self.unsynced.clear();
+    }
+
+    pub(super) fn send(&mut self, message: Message, wait: Wait) {
+        self.unsent.insert((wait, message));
+    }
+
+    /// Removes the messages that need not wait any longer.
+    pub(super) fn take_ready(&mut self) -> impl Iterator<Item = Message> {
+        let reached = match (self.uncommitted.is_empty(), self.unsynced.is_empty()) {
+            (false, _) => Wait::Nothing,
+            (true, is_synced) => Wait::sync_if(is_synced),
+        };
+        self.unsent.extract_if(.., move |(wait, _)| *wait <= reached).map(|(_, message)| message)
+    }
+
+    /// Replaces the owner. The new one adopts the state `adopted`, and commits an entry of its own before it serves.
+    pub(super) fn take_over(&mut self, adopted: State, loads_intents: bool) {
+        // A minority may keep the dropped entries. Its log is the longest again if the new owner's entries are lost.
+        let previous = std::mem::replace(&mut self.state, adopted);
+        self.unsynced.push(previous);
+        self.commit();
+        let mut intents = adopted.intents.into_iter().enumerate();
         let lock = intents.find_map(|(id, it)| Some(Lock { id, lease: it?.lease, expires: false }));
         self.lock = lock.filter(|_| loads_intents);
-        (self.finished, self.held) = Default::default();
-        self.commit(|_| {});
+        (self.finished, self.unsent) = Default::default();
     }
 
+    /// A backup waits for the entries before its cut to commit.
     pub(super) fn take_cut(&mut self) {
-        self.cut.get_or_insert(self.state);
+        if self.cut.is_none() {
+            self.commit();
+            self.cut = Some(self.state);
+        }
     }
 }

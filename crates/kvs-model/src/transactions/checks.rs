@@ -1,7 +1,8 @@
 //! The properties that must hold in every state.
 
 use super::World;
-use super::bucket::{Row, State};
+use super::bucket::{Bucket, Row, State};
+use super::coordinator::Phase;
 
 /// Recovery needs far fewer steps.
 const RECOVERY_STEPS_MAX: usize = 64;
@@ -16,18 +17,28 @@ fn ensure(holds: bool, property: &'static str) -> Checked {
 impl World {
     pub(super) fn check(&self) -> Checked {
         ensure(!self.is_deadlocked(), "there is no deadlock")?;
-        // The default durability may lose the latest writes, but only whole transactions.
-        let keeps_replies = !self.has_lost_power;
-        ensure(!keeps_replies || self.are_views_fresh(), "a read sees every acknowledged write")?;
-        self.check_rows(&self.clone().recover()?, keeps_replies)?;
+        ensure(self.are_views_fresh(), "a read sees every acknowledged write")?;
+        let mut abandoned = self.clone();
+        self.transactions().for_each(|id| abandoned.stop(id, Phase::Stopped));
+        self.check_rows(&abandoned.recover()?, true)?;
+        let committed = self.buckets.iter().map(Bucket::committed);
+        self.check_rows(&self.restarted(committed).recover()?, true)?;
         let Some(cut) = self.buckets.iter().map(|it| it.cut).collect::<Option<Vec<_>>>() else {
             return Ok(());
         };
         let archive = self.archive(&cut);
         self.check_rows(&archive, false)?;
-        let mut standby = self.clone();
-        standby.buckets.iter_mut().zip(cut).for_each(|(bucket, state)| bucket.state = state);
-        ensure(standby.recover()? == archive, "a promoted standby has the rows of the archive")
+        let standby = self.restarted(cut.into_iter()).recover()?;
+        ensure(standby == archive, "a promoted standby has the rows of the archive")
+    }
+
+    /// Returns the system after all buckets have failed over to `states`.
+    fn restarted(&self, states: impl Iterator<Item = State>) -> Self {
+        let mut world = self.clone();
+        states.enumerate().for_each(|(bucket, state)| world.fail_over(bucket, state));
+        // A deposed home's coordinator gives up eventually.
+        self.transactions().for_each(|id| world.stop(id, Phase::Stopped));
+        world
     }
 
     /// Returns whether two transactions wait for each other, and neither will give up soon.
@@ -43,7 +54,7 @@ impl World {
     /// Checks what a read without a lock would return now.
     fn are_views_fresh(&self) -> bool {
         self.buckets.iter().enumerate().all(|(index, bucket)| {
-            let State { row, intents, .. } = bucket.state;
+            let State { row, intents, .. } = bucket.committed();
             let is_due =
                 |id: &usize| self.is_acknowledged(*id) && self.setting.plans[*id].writes(index);
             self.setting.rules.waiting_views && intents.iter().any(Option::is_some)
@@ -51,9 +62,10 @@ impl World {
         })
     }
 
-    /// Fails all owners, loses all messages, and returns the rows once the new owners have recovered.
+    /// Loses all messages, and returns the rows once the owners have recovered without further faults.
     fn recover(mut self) -> Checked<Vec<Row>> {
-        (0..self.buckets.len()).for_each(|bucket| self.fail_over(bucket));
+        (self.setting.failovers, self.setting.power_failures) = (0, 0);
+        self.settle();
         self.network.clear();
         let mut steps = Vec::new();
         for _ in 0..RECOVERY_STEPS_MAX {
@@ -78,7 +90,7 @@ impl World {
         cut.iter().enumerate().map(row).collect()
     }
 
-    /// Checks that `rows` result from whole transactions in a serial order. If it `keeps_replies`, these include all
+    /// Checks that `rows` result from atomic transactions in a serial order. If it `keeps_replies`, these include all
     /// acknowledged ones.
     fn check_rows(&self, rows: &[Row], keeps_replies: bool) -> Checked {
         let mut order = Vec::new();
@@ -86,7 +98,7 @@ impl World {
             let plan = self.setting.plans[id];
             let counts = || (0..rows.len()).filter(|it| plan.writes(*it)).map(|it| rows[it].0[id]);
             ensure(counts().all(|count| count <= 1), "a transaction counts once")?;
-            ensure(counts().min() == counts().max(), "a transaction is whole or absent")?;
+            ensure(counts().min() == counts().max(), "a transaction is atomic")?;
             let is_due = keeps_replies && self.is_acknowledged(id);
             ensure(!is_due || counts().all(|count| count == 1), "no acknowledged write is lost")?;
             order.extend((is_due || counts().any(|count| count == 1)).then_some(id));

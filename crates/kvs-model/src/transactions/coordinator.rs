@@ -2,7 +2,7 @@
 
 use super::World;
 use super::bucket::{Intent, State};
-use super::message::{Body, Grant, Reply, Request};
+use super::message::{Body, Grant, Reply, Request, Wait};
 use super::setting::{BUCKETS_MAX, TRANSACTIONS_MAX};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -11,8 +11,10 @@ pub(super) enum Phase {
     New,
     /// The coordinator holds the lock of the transaction's id.
     Running,
+    /// The decision waits for its commit, and all locks at home are released.
+    Submitted,
     Acknowledged,
-    /// The coordinator has given up or failed.
+    /// The coordinator has given up or failed, or a power failure has voided its reply.
     Stopped,
 }
 
@@ -78,7 +80,7 @@ impl World {
     }
 
     fn request(&mut self, id: usize, branch: usize, request: Request) {
-        self.send(id, branch, Body::Request(request), false);
+        self.send(id, branch, Body::Request(request), Wait::Nothing);
     }
 
     pub(super) fn receive(&mut self, id: usize, branch: usize, reply: Reply) {
@@ -90,7 +92,7 @@ impl World {
                 coordinator.grants[branch] = Some(grant);
                 self.advance(id);
             }
-            Reply::Locked(_) => {}
+            Reply::Locked(_) | Reply::Decided => {}
             Reply::Prepared(grant) => {
                 coordinator.grants[branch].get_or_insert(grant);
                 coordinator.prepared[branch] = true;
@@ -105,23 +107,19 @@ impl World {
             && self.setting.plans[id].branches().all(|branch| coordinator.prepared[branch])
     }
 
-    /// Returns home's state with the transaction's row and decision.
-    pub(super) fn decided(&self, id: usize) -> State {
-        let (plan, grants) = (self.setting.plans[id], self.coordinators[id].grants);
-        let mut state = self.buckets[plan.home].state;
-        if let Some(grant) = grants[plan.home].filter(|_| plan.writes(plan.home)) {
-            state.row = grant.row.written_by(id);
-        }
-        state.decisions[id] = Some(grants.map(|grant| grant.map_or(0, |it| it.lease)));
-        state
-    }
-
+    /// Submits home's row and the decision. A read-only transaction only waits for the entries that it has read.
     pub(super) fn decide(&mut self, id: usize) {
-        let (plan, decided) = (self.setting.plans[id], self.decided(id));
+        let (plan, grants) = (self.setting.plans[id], self.coordinators[id].grants);
         if !plan.is_read_only() {
-            self.buckets[plan.home].commit(|state| *state = decided);
+            self.buckets[plan.home].submit(|state| {
+                if let Some(grant) = grants[plan.home].filter(|_| plan.writes(plan.home)) {
+                    state.row = grant.row.written_by(id);
+                }
+                state.decisions[id] = Some(grants.map(|grant| grant.map_or(0, |it| it.lease)));
+            });
         }
-        self.stop(id, Phase::Acknowledged);
+        self.stop(id, Phase::Submitted);
+        self.send(id, plan.home, Body::Reply(Reply::Decided), Wait::Commit);
     }
 
     /// Stops a running coordinator. The branches find out when their leases expire, or when they ask.
@@ -139,20 +137,20 @@ impl World {
         home.decisions[id].is_some_and(|leases| is_named(leases[branch]))
     }
 
-    /// Answers a branch that has an intent, from the state `home`.
-    pub(super) fn answer(&mut self, home: State, id: usize, branch: usize) {
+    /// Tells a branch what to do with its intent, according to the state `home`.
+    pub(super) fn resolve(&mut self, home: State, id: usize, branch: usize) {
         let Some(intent) = self.buckets[branch].state.intents[id] else { return };
-        let (answer, syncs) = match self.commits(home, id, branch, intent) {
+        let (request, syncs) = match self.commits(home, id, branch, intent) {
             true => (Request::Commit(intent.lease), self.setting.rules.synced_decisions),
             false => (Request::Abort(intent.lease), self.setting.rules.synced_aborts),
         };
-        self.send(id, branch, Body::Request(answer), syncs);
+        self.send(id, branch, Body::Request(request), Wait::sync_if(syncs));
     }
 
     /// Tells a branch about the decision, as home's timer does until the branch has finished.
     pub(super) fn announce(&mut self, id: usize, branch: usize) {
         let Some(leases) = self.home(id).state.decisions[id] else { return };
         let commit = Body::Request(Request::Commit(leases[branch]));
-        self.send(id, branch, commit, self.setting.rules.synced_decisions);
+        self.send(id, branch, commit, Wait::sync_if(self.setting.rules.synced_decisions));
     }
 }

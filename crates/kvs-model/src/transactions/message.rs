@@ -33,6 +33,22 @@ pub(super) enum Reply {
     Locked(Grant),
     Prepared(Grant),
     Finished,
+    /// From home to its own coordinator: the decision is committed.
+    Decided,
+}
+
+/// What a message waits for in its sender's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Wait {
+    Nothing,
+    Commit,
+    Sync,
+}
+
+impl Wait {
+    pub(super) fn sync_if(syncs: bool) -> Self {
+        if syncs { Self::Sync } else { Self::Commit }
+    }
 }
 
 /// A lock, and the row that was read under it.

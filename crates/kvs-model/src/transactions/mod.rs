@@ -10,12 +10,16 @@
 //! 4. **Finish.** Each branch writes its row and deletes its intent in one entry, and unlocks.
 //! 5. **Forget.** Home deletes the decision.
 //!
-//! A branch with an intent may ask home at any time. Without a decision, the answer is to abort. A read-only transaction
-//! only confirms its leases in step 2. A transaction with a hot key at home skips step 1: each branch locks and prepares at once,
-//! and home locks last.
+//! A branch with an intent may ask home at any time. Without a decision, home tells it to abort. A read-only transaction writes no
+//! entries: each owner only confirms its ownership and its lock. A transaction with a hot key at home skips step 1: each branch
+//! locks and prepares at once, and home locks last.
 //!
-//! Each bucket has one key, whose row counts the writes of each transaction. The network loses, delays and repeats messages. Owners
-//! fail, and a power failure takes the entries that weren't synced. `checks.rs` has the properties.
+//! Each bucket has one key, whose row counts the writes of each transaction. The network loses, delays and repeats messages. A
+//! failover may lose the entries that weren't committed, and a power failure those that weren't synced. A deposed owner can't commit
+//! or confirm anything, so it appears only where a rule for confirmations is disabled. `checks.rs` has the properties.
+//!
+//! The model leaves out idempotency keys, `WATCH`, sessions, listings, expiry, flushes, blocked writes and actions of an operator. It
+//! assumes that stamps respect causality, and that no power failure occurs during a backup.
 
 #![expect(clippy::indexing_slicing, reason = "the indexes are those of buckets and transactions")]
 

@@ -5,7 +5,7 @@
 pub struct Rules {
     /// All transactions wait for their locks in one order.
     pub lock_order: bool,
-    /// A transaction that locks its home last gives up when it has to wait for long.
+    /// A transaction that locks its home last gives up if it waits too long for any lock, also for that of a branch.
     pub short_waits: bool,
     /// A branch prepares only while it holds the lease under which it was read.
     pub leased_prepares: bool,
@@ -15,14 +15,20 @@ pub struct Rules {
     pub read_intents: bool,
     /// A read-only transaction confirms each lease after it has taken all its locks.
     pub confirmed_leases: bool,
+    /// Its home confirms its ownership, too.
+    pub confirmed_homes: bool,
     /// A new owner locks the keys of its bucket's intents before it serves.
     pub loaded_intents: bool,
     /// A read without a lock waits for its key's intent.
     pub waiting_views: bool,
-    /// Home answers a branch only once the coordinator has stopped.
+    /// Home resolves an intent only once the coordinator has stopped.
     pub locked_ids: bool,
-    /// Home confirms its ownership before it answers a branch.
-    pub confirmed_answers: bool,
+    /// Home confirms its ownership before it aborts an intent.
+    pub confirmed_aborts: bool,
+    /// Home looks for a decision among its uncommitted entries too, because submitting one releases the transaction's locks.
+    pub pending_decisions: bool,
+    /// A branch confirms its ownership before it reports a finish, even if it has no intent.
+    pub confirmed_finishes: bool,
     /// A decision names the lease of each intent, so that the intent of a repeated request doesn't count.
     pub named_intents: bool,
     /// Home keeps a decision until every branch has finished.
@@ -31,7 +37,7 @@ pub struct Rules {
     pub synced_intents: bool,
     /// Home syncs a decision before it tells a branch.
     pub synced_decisions: bool,
-    /// Home syncs its log before it answers that there is no decision.
+    /// Home syncs its log before it aborts an intent, so that no power failure can restore the decision of a minority.
     pub synced_aborts: bool,
     /// A branch syncs its finish before it replies.
     pub synced_finishes: bool,
@@ -50,10 +56,13 @@ impl Rules {
         lasting_locks: true,
         read_intents: true,
         confirmed_leases: true,
+        confirmed_homes: true,
         loaded_intents: true,
         waiting_views: true,
         locked_ids: true,
-        confirmed_answers: true,
+        confirmed_aborts: true,
+        pending_decisions: true,
+        confirmed_finishes: true,
         named_intents: true,
         kept_decisions: true,
         synced_intents: true,

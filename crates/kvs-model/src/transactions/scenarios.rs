@@ -20,12 +20,14 @@ const TRADE: &[Plan] = &[in_order(0, &[Write, Write])];
 const WIDE_TRADE: &[Plan] = &[in_order(1, &[Write, Write, Write])];
 const TWO_TRADES: &[Plan] = &[in_order(0, &[Write, Write]), in_order(1, &[Write, Write])];
 const AUDIT: &[Plan] = &[in_order(0, &[Write, Write]), in_order(1, &[Read, Read])];
-const HOT_KEY: &[Plan] = &[home_last(0, &[Write, Write, Write])];
+const HOME_AUDIT: &[Plan] = &[in_order(1, &[Write, Write]), in_order(0, &[Read, Read])];
+const HOT_KEY: &[Plan] = &[home_last(0, &[Write, Write])];
+const TWO_HOT: &[Plan] = &[home_last(0, &[Write, Write, Write]); 2];
 const SKEW: &[Plan] = &[home_last(0, &[Write, Read]), home_last(1, &[Read, Write])];
 const MIXED: &[Plan] = &[home_last(0, &[Write, Write]), in_order(0, &[Write, Write])];
 const DEPENDENT: &[Plan] = &[in_order(0, &[Write]), in_order(1, &[Read, Write])];
 
-const SCENARIOS: [Scenario<Setting>; 12] = [
+const SCENARIOS: [Scenario<Setting>; 14] = [
     Scenario {
         name: "trade",
         about: "a transaction over three buckets, two failovers and a repeated request",
@@ -42,19 +44,29 @@ const SCENARIOS: [Scenario<Setting>; 12] = [
         setting: || Setting { failovers: 1, ..Setting::new(AUDIT) },
     },
     Scenario {
+        name: "home-audit",
+        about: "as `audit`, but the reader locks its home first",
+        setting: || Setting { failovers: 1, ..Setting::new(HOME_AUDIT) },
+    },
+    Scenario {
+        name: "two-hot",
+        about: "two transactions over three buckets that lock the same home last",
+        setting: || Setting::new(TWO_HOT),
+    },
+    Scenario {
         name: "hot-key",
         about: "a transaction that locks its home last, a failover, a repeated request and a backup",
         setting: || Setting { failovers: 1, repeats: 1, has_backup: true, ..Setting::new(HOT_KEY) },
     },
     Scenario {
         name: "write-skew",
-        about: "two such transactions, each of which reads the key that the other writes",
+        about: "two transactions that lock their homes last, and read the key that the other writes",
         setting: || Setting { failovers: 1, ..Setting::new(SKEW) },
     },
     Scenario {
         name: "mixed-orders",
-        about: "one such transaction beside one that locks in order, a failover and a repeated request",
-        setting: || Setting { failovers: 1, repeats: 1, ..Setting::new(MIXED) },
+        about: "a transaction that locks its home last, one that locks in order, and a failover",
+        setting: || Setting { failovers: 1, ..Setting::new(MIXED) },
     },
     Scenario {
         name: "trade-power",
@@ -88,17 +100,20 @@ const SCENARIOS: [Scenario<Setting>; 12] = [
     },
 ];
 
-const RULES: [Rule<Setting>; 18] = [
+const RULES: [Rule<Setting>; 21] = [
     Rule::new("lock_order", "two-trades", |it| it.rules.lock_order = false),
-    Rule::new("short_waits", "mixed-orders", |it| it.rules.short_waits = false),
+    Rule::new("short_waits", "two-hot", |it| it.rules.short_waits = false),
     Rule::new("leased_prepares", "two-trades", |it| it.rules.leased_prepares = false),
     Rule::new("lasting_locks", "two-trades", |it| it.rules.lasting_locks = false),
     Rule::new("read_intents", "write-skew", |it| it.rules.read_intents = false),
     Rule::new("confirmed_leases", "audit", |it| it.rules.confirmed_leases = false),
+    Rule::new("confirmed_homes", "home-audit", |it| it.rules.confirmed_homes = false),
     Rule::new("loaded_intents", "two-trades", |it| it.rules.loaded_intents = false),
     Rule::new("waiting_views", "trade", |it| it.rules.waiting_views = false),
     Rule::new("locked_ids", "trade", |it| it.rules.locked_ids = false),
-    Rule::new("confirmed_answers", "trade", |it| it.rules.confirmed_answers = false),
+    Rule::new("confirmed_aborts", "trade", |it| it.rules.confirmed_aborts = false),
+    Rule::new("pending_decisions", "trade", |it| it.rules.pending_decisions = false),
+    Rule::new("confirmed_finishes", "trade", |it| it.rules.confirmed_finishes = false),
     Rule::new("named_intents", "hot-key", |it| it.rules.named_intents = false),
     Rule::new("kept_decisions", "trade", |it| it.rules.kept_decisions = false),
     Rule::new("synced_intents", "trade-power", |it| it.rules.synced_intents = false),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::Setting;
 use super::bucket::{Bucket, State};
 use super::coordinator::{Coordinator, Phase};
-use super::message::{Body, Message, Reply};
+use super::message::{Body, Message, Reply, Request, Wait};
 use super::setting::TRANSACTIONS_MAX;
 
 /// The buckets, the coordinators and the network.
@@ -16,7 +16,6 @@ pub struct World {
     pub(super) coordinators: [Coordinator; TRANSACTIONS_MAX],
     /// A lost message is one that is never delivered.
     pub(super) network: BTreeSet<Message>,
-    pub(super) has_lost_power: bool,
 }
 
 /// An atomic action. `id` is the number of a transaction.
@@ -27,16 +26,16 @@ pub enum Step {
     Begin { id: usize },
     /// The coordinator locks home's key.
     LockHome { id: usize },
-    /// Home commits the decision, and replies to the client.
+    /// Home submits the decision.
     Decide { id: usize },
-    /// The decision reaches only a minority, which the next owner doesn't hear from.
-    DecideOnMinority { id: usize },
     /// The coordinator gives up.
     GiveUp { id: usize },
     /// A message arrives.
     Deliver(Message),
     /// A request arrives, and stays in the network.
     Repeat(Message),
+    /// A request to commit reaches a deposed owner that has no intent.
+    FinishDeposed { id: usize, branch: usize },
     /// A lease expires.
     Expire { bucket: usize },
     /// A branch asks home about its intent.
@@ -47,10 +46,12 @@ pub enum Step {
     Announce { id: usize, branch: usize },
     /// Home deletes the decision.
     Forget { id: usize },
+    /// A majority has all entries of a bucket's log.
+    Commit { bucket: usize },
     /// A majority syncs a bucket's log.
     Sync { bucket: usize },
-    /// A bucket gets a new owner.
-    Failover { bucket: usize },
+    /// A bucket gets a new owner, whose log has `kept` of the uncommitted entries.
+    Failover { bucket: usize, kept: usize },
     /// A bucket's log returns to the state with the index `kept`, among those since the last sync.
     PowerFailure { bucket: usize, kept: usize },
     /// A bucket's time passes that of the backup.
@@ -65,7 +66,6 @@ impl World {
             buckets: vec![Bucket::default(); buckets],
             coordinators: Default::default(),
             network: BTreeSet::new(),
-            has_lost_power: false,
         }
     }
 
@@ -91,12 +91,14 @@ impl World {
         self.recovery_steps(steps);
         self.transactions().for_each(|id| self.coordinator_steps(id, steps));
         self.fault_steps(steps);
+        self.deposed_steps(steps);
     }
 
     /// Appends the steps that need no client, those that complete other steps first.
     pub(super) fn recovery_steps(&self, steps: &mut Vec<Step>) {
         steps.extend(self.deliverable().map(Step::Deliver));
         for (bucket, it) in self.buckets.iter().enumerate() {
+            steps.extend((!it.uncommitted.is_empty()).then_some(Step::Commit { bucket }));
             steps.extend((!it.unsynced.is_empty()).then_some(Step::Sync { bucket }));
             steps.extend(it.lock.filter(|lock| lock.expires).map(|_| Step::Expire { bucket }));
         }
@@ -104,11 +106,9 @@ impl World {
         for id in self.transactions() {
             let (plan, home) = (self.setting.plans[id], self.home(id));
             let is_locked = rules.locked_ids && self.coordinators[id].phase == Phase::Running;
-            for branch in plan.branches().filter(|it| self.buckets[*it].state.intents[id].is_some())
-            {
-                steps.extend((!is_locked).then_some(Step::Ask { id, branch }));
-                steps.extend(home.deposed.map(|_| Step::AskDeposed { id, branch }));
-            }
+            steps.extend(
+                self.prepared(id).filter(|_| !is_locked).map(|branch| Step::Ask { id, branch }),
+            );
             if home.state.decisions[id].is_some() {
                 let unfinished = || plan.branches().filter(|branch| !home.finished[id][*branch]);
                 steps.extend(unfinished().map(|branch| Step::Announce { id, branch }));
@@ -116,6 +116,13 @@ impl World {
                 steps.extend(may_forget.then_some(Step::Forget { id }));
             }
         }
+    }
+
+    /// Returns the branches that have an intent of the transaction `id`.
+    fn prepared(&self, id: usize) -> impl Iterator<Item = usize> {
+        self.setting.plans[id]
+            .branches()
+            .filter(move |it| self.buckets[*it].state.intents[id].is_some())
     }
 
     fn deliverable(&self) -> impl Iterator<Item = Message> {
@@ -130,15 +137,32 @@ impl World {
         match self.coordinators[id].phase {
             Phase::New => steps.push(Step::Begin { id }),
             Phase::Running => steps.push(Step::GiveUp { id }),
-            Phase::Acknowledged | Phase::Stopped => {}
+            Phase::Submitted | Phase::Acknowledged | Phase::Stopped => {}
         }
         if self.awaited(id) == Some(plan.home) && self.home(id).lock.is_none() {
             steps.push(Step::LockHome { id });
         }
-        if self.may_decide(id) {
-            steps.push(Step::Decide { id });
-            let may_fail = self.setting.failovers > 0 && !plan.is_read_only();
-            steps.extend(may_fail.then_some(Step::DecideOnMinority { id }));
+        steps.extend(self.may_decide(id).then_some(Step::Decide { id }));
+    }
+
+    /// Appends the steps in which a deposed owner replies without a confirmation.
+    fn deposed_steps(&self, steps: &mut Vec<Step>) {
+        let rules = self.setting.rules;
+        for id in self
+            .transactions()
+            .filter(|id| !rules.confirmed_aborts && self.home(*id).deposed.is_some())
+        {
+            steps.extend(self.prepared(id).map(|branch| Step::AskDeposed { id, branch }));
+        }
+        for &Message { id, branch, body, .. } in &self.network {
+            let lacks_intent =
+                self.buckets[branch].deposed.is_some_and(|it| it.intents[id].is_none());
+            if !rules.confirmed_finishes
+                && lacks_intent
+                && matches!(body, Body::Request(Request::Commit(_)))
+            {
+                steps.push(Step::FinishDeposed { id, branch });
+            }
         }
     }
 
@@ -148,7 +172,8 @@ impl World {
             |message: &Message| repeats > 0 && matches!(message.body, Body::Request(_));
         steps.extend(self.deliverable().filter(may_repeat).map(Step::Repeat));
         for (bucket, it) in self.buckets.iter().enumerate() {
-            steps.extend((failovers > 0).then_some(Step::Failover { bucket }));
+            let tails = (0..=it.uncommitted.len()).filter(|_| failovers > 0);
+            steps.extend(tails.map(|kept| Step::Failover { bucket, kept }));
             let states = (0..it.unsynced.len()).filter(|_| power_failures > 0);
             steps.extend(states.map(|kept| Step::PowerFailure { bucket, kept }));
             steps.extend((has_backup && it.cut.is_none()).then_some(Step::Cut { bucket }));
@@ -160,12 +185,6 @@ impl World {
             Step::Begin { id } => self.begin(id),
             Step::LockHome { id } => self.lock_home(id),
             Step::Decide { id } => self.decide(id),
-            Step::DecideOnMinority { id } => {
-                let (bucket, decided) = (self.setting.plans[id].home, self.decided(id));
-                // The minority's log is the longest again if the next owner's entries are lost.
-                self.buckets[bucket].unsynced.push(decided);
-                self.take(Step::Failover { bucket });
-            }
             Step::GiveUp { id } => self.stop(id, Phase::Stopped),
             Step::Deliver(message) => {
                 self.network.remove(&message);
@@ -175,36 +194,49 @@ impl World {
                 self.setting.repeats -= 1;
                 self.deliver(message);
             }
+            Step::FinishDeposed { id, branch } => {
+                self.send(id, branch, Body::Reply(Reply::Finished), Wait::Nothing);
+            }
             Step::Expire { bucket } => self.buckets[bucket].lock = None,
-            Step::Ask { id, branch } => self.answer(self.home(id).state, id, branch),
+            Step::Ask { id, branch } => {
+                let (home, reads_tail) = (self.home(id), self.setting.rules.pending_decisions);
+                self.resolve(if reads_tail { home.state } else { home.committed() }, id, branch);
+            }
             Step::AskDeposed { id, branch } => {
-                self.answer(self.home(id).deposed.unwrap_or_default(), id, branch);
+                self.resolve(self.home(id).deposed.unwrap_or_default(), id, branch);
             }
             Step::Announce { id, branch } => self.announce(id, branch),
             Step::Forget { id } => {
-                self.buckets[self.setting.plans[id].home].commit(|it| it.decisions[id] = None);
+                self.buckets[self.setting.plans[id].home].submit(|it| it.decisions[id] = None);
             }
-            Step::Sync { bucket } => self.network.append(&mut self.buckets[bucket].sync()),
-            Step::Failover { bucket } => {
+            Step::Commit { bucket } => self.buckets[bucket].commit(),
+            Step::Sync { bucket } => self.buckets[bucket].sync(),
+            Step::Failover { bucket, kept } => {
                 self.setting.failovers -= 1;
-                self.fail_over(bucket);
+                let it = &self.buckets[bucket];
+                self.fail_over(bucket, it.uncommitted.get(kept).copied().unwrap_or(it.state));
             }
-            Step::PowerFailure { bucket, kept } => {
-                (self.setting.power_failures, self.has_lost_power) =
-                    (self.setting.power_failures - 1, true);
-                let it = &mut self.buckets[bucket];
-                it.state = std::mem::take(&mut it.unsynced)[kept];
-                self.fail_over(bucket);
-            }
+            Step::PowerFailure { bucket, kept } => self.lose_power(bucket, kept),
             Step::Cut { bucket } => self.buckets[bucket].take_cut(),
         }
-        self.drop_irrelevant_state();
+        self.settle();
     }
 
-    /// Merges states that have the same future, so that there are fewer to explore.
-    fn drop_irrelevant_state(&mut self) {
-        if self.setting.power_failures == 0 {
-            self.network.extend(self.buckets.iter_mut().flat_map(Bucket::sync));
+    /// Sends the messages that are ready. Also takes the steps whose timing no longer matters, so that there are fewer states.
+    pub(super) fn settle(&mut self) {
+        let Setting { failovers, power_failures, .. } = self.setting;
+        for bucket in &mut self.buckets {
+            if power_failures == 0 {
+                bucket.unsynced.clear();
+            }
+            if failovers == 0 {
+                bucket.commit();
+            }
+            self.network.extend(bucket.take_ready());
+        }
+        let is_local = |message: &Message| message.body == Body::Reply(Reply::Decided);
+        for Message { id, .. } in self.network.extract_if(.., is_local) {
+            self.coordinators[id].phase = Phase::Acknowledged;
         }
         self.network.retain(|message| match message.body {
             Body::Reply(Reply::Locked(_) | Reply::Prepared(_)) => {
@@ -214,25 +246,36 @@ impl World {
         });
     }
 
-    pub(super) fn fail_over(&mut self, bucket: usize) {
+    pub(super) fn fail_over(&mut self, bucket: usize, adopted: State) {
         let Setting { plans, rules, .. } = self.setting;
-        for id in self.transactions().filter(|id| plans[*id].home == bucket) {
+        let notices = |id: usize| rules.confirmed_homes || !plans[id].is_read_only();
+        for id in self.transactions().filter(|id| plans[*id].home == bucket && notices(*id)) {
             self.stop(id, Phase::Stopped);
         }
         let bucket = &mut self.buckets[bucket];
-        bucket.deposed = (!rules.confirmed_answers).then_some(bucket.state);
-        bucket.take_over(rules.loaded_intents);
+        bucket.deposed =
+            (!rules.confirmed_aborts || !rules.confirmed_finishes).then_some(bucket.state);
+        bucket.take_over(adopted, rules.loaded_intents);
     }
 
-    /// Sends a message between `branch` and the home of `id`. If it `syncs`, it waits until the sender's log is synced.
-    pub(super) fn send(&mut self, id: usize, branch: usize, body: Body, syncs: bool) {
+    /// The default durability may lose acknowledged transactions, but never a part of one.
+    fn lose_power(&mut self, bucket: usize, kept: usize) {
+        self.setting.power_failures -= 1;
+        for coordinator in self.coordinators.iter_mut().filter(|it| it.phase == Phase::Acknowledged)
+        {
+            coordinator.phase = Phase::Stopped;
+        }
+        let adopted = std::mem::take(&mut self.buckets[bucket].unsynced)[kept];
+        self.fail_over(bucket, adopted);
+    }
+
+    /// Sends a message between `branch` and the home of `id`.
+    pub(super) fn send(&mut self, id: usize, branch: usize, body: Body, wait: Wait) {
         let sender = match body {
             Body::Request(_) => &mut self.buckets[self.setting.plans[id].home],
             Body::Reply(_) => &mut self.buckets[branch],
         };
-        let message = Message { id, branch, body, is_after_cut: sender.cut.is_some() };
-        let waits = syncs && !sender.unsynced.is_empty();
-        if waits { &mut sender.held } else { &mut self.network }.insert(message);
+        sender.send(Message { id, branch, body, is_after_cut: sender.cut.is_some() }, wait);
     }
 
     fn deliver(&mut self, Message { id, branch, body, is_after_cut }: Message) {
