@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_reads_that_wait_earn_credit_and_only_for_their_entity() {
+    async fn only_reads_that_wait_make_their_entity_cold() {
         let prefetch = Prefetch::new(1);
         for (waits, earned) in [(0, 0), (1, CREDIT_PER_WAIT), (1_000, u8::MAX)] {
             prefetch.observe(b"cup", async {}).await;

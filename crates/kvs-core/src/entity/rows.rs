@@ -200,8 +200,8 @@ impl Rows {
     }
 }
 
-/// Like [`Rows::read_ahead`], for the headers of several entities. It does nothing unless some entity has been read from disk
-/// recently.
+/// Like [`Rows::read_ahead`], for the headers of several entities. It does nothing unless reads of the store have had to wait
+/// for the disk.
 ///
 /// ```
 /// # use kvs_core::{CallOptions, RowKind, Store, entity::read_headers_ahead};
