@@ -10,8 +10,9 @@ use tokio::sync::Semaphore;
 use crate::env::blocking;
 use crate::memory::MemoryBudget;
 
-/// The memory budget allows one reader thread and one writer thread per this many bytes. Only reads gain from more threads.
+/// The memory budget allows one reader thread per this many bytes.
 const BUDGET_BYTES_PER_READER: u64 = 16 << 20;
+/// The same for writer threads. They only wait for a stall to end, so more of them would gain nothing.
 const BUDGET_BYTES_PER_WRITER: u64 = 64 << 20;
 /// The size of tokio's blocking pool.
 const THREADS_MAX: u64 = 512;

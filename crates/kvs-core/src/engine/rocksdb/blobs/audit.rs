@@ -18,7 +18,7 @@ const FLATTEN_PASSES: RangeInclusive<u64> = 12..=192;
 const FLATTEN_BYTES_PER_PASS: u64 = 5 << 20;
 /// The maximum number of passes between two audits for expired values, which read every blob: about a day.
 const EXPIRY_PASSES_MAX: u64 = 17_000;
-/// The same for the first of them: about an hour, so that daily restarts don't prevent it.
+/// The maximum number of passes before the first audit for expired values: about an hour, so that daily restarts don't prevent it.
 const FIRST_EXPIRY_PASSES_MAX: u64 = 720;
 
 /// What has happened since the last audits of a kind, or since the engine was opened.
@@ -45,7 +45,7 @@ impl Default for Audits {
 }
 
 impl Audits {
-    /// Counts a pass, before which large values with a TTL of `expiring_bytes` were written.
+    /// Counts a pass. `expiring_bytes` is the size of the large values with a TTL that were written since the previous pass.
     pub(super) fn count_pass(&mut self, usage: &Usage, expiring_bytes: u64) {
         self.flatten_passes += 1;
         self.expiry_passes_left = self.expiry_passes_left.saturating_sub(1);
@@ -54,7 +54,7 @@ impl Audits {
     }
 
     /// Returns the audit to run now. An audit is due only if it may find `bytes_min`, and stays due until it has
-    /// [finished](Self::finish).
+    /// [finished](Self::finish) or is [postponed](Self::postpone).
     pub(super) fn due(&self, kind: RowKind, usage: &Usage, bytes_min: u64) -> Option<Purpose> {
         let live_bytes = usage.live_bytes();
         let may_find =
@@ -66,6 +66,14 @@ impl Audits {
         }
         let passes = self.flatten_interval.max(usage.table_bytes / FLATTEN_BYTES_PER_PASS);
         (self.flatten_passes >= passes && may_find(live_bytes)).then_some(Purpose::Flatten)
+    }
+
+    /// Records an audit that has failed or yielded. GC runs until the next attempt, and may free the space that the audit needs.
+    pub(super) fn postpone(&mut self, purpose: Purpose) {
+        self.flatten_passes = 0;
+        if purpose.filters() {
+            (self.expiry_passes_left, self.expiring_bytes) = (FIRST_EXPIRY_PASSES_MAX, 0);
+        }
     }
 
     /// Records an audit, with the usage `before` and `after` it.

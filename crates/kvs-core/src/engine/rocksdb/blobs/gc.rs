@@ -4,6 +4,8 @@
 //! blobs, and RocksDB can only select the oldest files for that. Their keys may be anywhere, so the space is freed only after
 //! all tables have been compacted. GC therefore runs in rounds, each of which relocates only what the disk can hold twice.
 
+use std::cell::Cell;
+
 use rocksdb::{DB, properties};
 
 use super::super::RocksDb;
@@ -114,13 +116,20 @@ impl RocksDb {
         audits.count_pass(&before, self.database.blobs.take_expiring_bytes(kind));
         let due = audits.due(kind, &before, self.write_buffer_bytes / BUFFER_PART_MIN);
         let Some(purpose) = due else { return Ok(()) };
-        // Writers wait for automatic compactions, which wait for the audit. They find deleted and replaced values too.
-        let continues = || proceed() && (purpose.filters() || !delays_writes(db));
-        self.compact_kind(kind, [None, None], purpose, &continues)?;
-        if proceed() {
+        // An audit blocks automatic compactions, so it yields when writes stall. Those compactions also find deleted and replaced
+        // values.
+        let has_yielded = Cell::new(false);
+        let continues = || {
+            has_yielded.set(has_yielded.get() || !purpose.filters() && stalls_writes(db));
+            proceed() && !has_yielded.get()
+        };
+        let audited = self.compact_kind(kind, [None, None], purpose, &continues);
+        if audited.is_err() || has_yielded.get() {
+            audits.postpone(purpose);
+        } else if proceed() {
             audits.finish(purpose, &before, &Usage::of(db, &[kind])?);
         }
-        Ok(())
+        audited
     }
 
     /// Plans a GC if a third of the kind is garbage.
@@ -172,8 +181,9 @@ impl RocksDb {
     }
 }
 
-fn delays_writes(db: &DB) -> bool {
-    db.property_int_value(properties::ACTUAL_DELAYED_WRITE_RATE).is_ok_and(|rate| rate > Some(0))
+fn stalls_writes(db: &DB) -> bool {
+    let is_set = |property| db.property_int_value(property).is_ok_and(|value| value > Some(0));
+    is_set(properties::ACTUAL_DELAYED_WRITE_RATE) || is_set(properties::IS_WRITE_STOPPED)
 }
 
 /// Chooses the oldest `files` whose live blobs fit in `bytes_max`, and at least one.

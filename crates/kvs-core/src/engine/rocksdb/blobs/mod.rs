@@ -41,8 +41,8 @@ const FILTERED_BYTES_MAX: u64 = 16 << 20;
 
 /// Sets the options of blob files, without turning them on.
 ///
-/// Only the page cache keeps their values. In the block cache, values of 1 MiB took a node a third beyond a budget of 256 MiB,
-/// and were read no faster.
+/// Blobs are cached only by the page cache. With values of 1 MiB in the block cache, a node exceeded its budget of 256 MiB by a
+/// third, and read no faster.
 pub(super) fn configure(options: &mut Options) {
     options.set_min_blob_size(VALUE_BYTES_MIN);
     options.set_blob_compression_type(DBCompressionType::Lz4);

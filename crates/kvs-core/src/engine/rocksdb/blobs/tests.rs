@@ -184,7 +184,21 @@ fn audits_that_find_nothing_become_rarer() {
 }
 
 #[test]
-fn new_blobs_without_a_ttl_cause_no_audit() {
+fn an_audit_that_is_postponed_is_repeated_at_a_steady_interval() {
+    let usage = Usage { table_bytes: 1, blob_bytes: 100, garbage_bytes: 0, blob_files: 1 };
+    let (mut audits, mut attempts) = (audit::Audits::default(), [0, 0]);
+    for _ in 0..1_440 {
+        audits.count_pass(&usage, 0);
+        if let Some(purpose) = audits.due(RowKind::Entity, &usage, 1) {
+            attempts[usize::from(purpose.filters())] += 1;
+            audits.postpone(purpose);
+        }
+    }
+    assert_eq!(attempts, [118, 2]);
+}
+
+#[test]
+fn new_blobs_without_a_ttl_cause_no_expiry_audit() {
     let (_dir, db) = open();
     fill(&db, 0..600, |_| false);
     reclaim(&db);
