@@ -36,4 +36,4 @@ mod world;
 pub use rules::Rules;
 pub use scenarios::TRANSACTIONS;
 pub use setting::Setting;
-pub use world::{Step, World};
+pub use world::World;

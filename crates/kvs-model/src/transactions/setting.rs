@@ -1,6 +1,7 @@
 //! The transactions and faults of a scenario.
 
-use super::{Rules, Step, World};
+use super::world::Step;
+use super::{Rules, World};
 use crate::explore;
 
 pub(super) const BUCKETS_MAX: usize = 3;

@@ -20,7 +20,6 @@ pub struct World {
 
 /// An atomic action. `id` is the number of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the fields are explained above")]
 pub enum Step {
     /// A client's request reaches home.
     Begin { id: usize },
