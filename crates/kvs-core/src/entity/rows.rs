@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, FutureExt, OptionFuture};
 use futures_util::stream::{self, StreamExt};
+use tokio::task::coop::consume_budget;
 
 use super::{Scope, header};
 use crate::batch::{Batch, Op};
@@ -240,6 +241,8 @@ async fn read_and_discard<K, F: Future<Output = Result<Option<Vec<u8>>>>>(
         && let Some(Ok(size)) = sizes.next().await
     {
         bytes += size;
+        // A read that yields only gives way to the other reads, so this loop has to yield for it.
+        consume_budget().await;
     }
 }
 
