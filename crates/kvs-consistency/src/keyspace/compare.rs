@@ -3,6 +3,7 @@
 use futures_util::{StreamExt, TryStreamExt};
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::{KeyRange, RowLayout};
+use kvs_core::entity::operation::LifecycleStep;
 use kvs_core::{BoxStream, Result};
 use kvs_macros::boxed;
 
@@ -40,6 +41,30 @@ impl Executor {
                 _ => {}
             }
         }
+    }
+
+    /// Does the garbage collector's pending work inside the entity `name`, such as deleting removed items and closing a board's
+    /// periods. An entity and its copy may differ until both have had this done.
+    ///
+    /// ```
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(std::sync::Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = kvs_consistency::Executor::local(std::sync::Arc::new(store), Env::system());
+    /// let goals = kvs.feed::<u32>("goals");
+    /// let disallowed = goals.add(&9).await?;
+    /// goals.remove(disallowed).await?;
+    /// kvs.clean_up(b"goals").await?;
+    /// assert_eq!(goals.len().await?, 0);
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    #[boxed]
+    pub async fn clean_up(&self, name: &[u8]) -> Result<()> {
+        let data_type = self.type_of(name).await?.as_deref().and_then(DataType::named);
+        if let Some(cleanup) = data_type.and_then(|it| (it.lifecycle)(LifecycleStep::Cleanup)) {
+            while let (_, true) = self.entity(name).run::<(u64, bool)>(cleanup.clone()).await? {}
+        }
+        Ok(())
     }
 
     /// Streams the header and the live rows, without their generation and epoch.

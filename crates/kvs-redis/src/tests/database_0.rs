@@ -88,6 +88,25 @@ async fn only_a_key_with_two_different_values_is_set_aside() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_only_garbage_collection_has_changed_is_not_set_aside() {
+    let mut ring = Ring::start::<1>().await;
+    let entities = ring.nodes[0].entities().all_databases();
+    let feed = entities.feed::<u64>("feed");
+    let first = feed.add(&1).await.unwrap();
+    feed.add_all(&[2, 3]).await.unwrap();
+    feed.remove(first).await.unwrap();
+    let moved = Database::new(1).unwrap().qualify(b"feed");
+    entities.replace_rows(moved.clone(), entities.rows_of("feed")).await.unwrap();
+    entities.clean_up(&moved).await.unwrap();
+
+    start_slow_move(&mut ring).await;
+    let (_listening, mut raw) = finish_move(&ring).await;
+    assert_eq!(raw.run("FEED.LEN feed").await, ":2\r\n");
+    assert_eq!(left_behind(&ring).await, [""; 0]);
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_retry_counts_once_during_and_after_a_move() {
     let order = |key: &str| format!("MULTI; INCR {key}; EXEC ID order");
     let mut ring = Ring::start::<1>().await;

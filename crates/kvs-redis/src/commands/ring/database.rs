@@ -202,9 +202,16 @@ async fn move_key(server: &Arc<Server>, executor: &Executor, key: &[u8]) -> Comm
         let mut call = Call::new(server.clone(), None, Protocol::Resp2, target, User::full());
         call.job = Some(Box::new((None, executor.clone())));
         let moved = target.qualify(key);
-        if !move_stored(&call, key, moved.clone()).await?
-            && !remove_if_copied(&call, key, moved).await?
+        if move_stored(&call, key, moved.clone()).await?
+            || remove_if_copied(&call, key, &moved).await?
         {
+            return Ok(());
+        }
+        // The garbage collector may have worked on only one of the two since the copy.
+        for name in [key, &moved] {
+            call.entities().all_databases().clean_up(name).await?;
+        }
+        if !remove_if_copied(&call, key, &moved).await? {
             displace(&call, key).await?;
         }
     }
@@ -212,11 +219,11 @@ async fn move_key(server: &Arc<Server>, executor: &Executor, key: &[u8]) -> Comm
 }
 
 /// Completes a move that was interrupted after its copy: deletes `key` if `moved` has the same contents. Returns whether `key` is gone.
-async fn remove_if_copied(call: &Call, key: &[u8], moved: Vec<u8>) -> Result<bool, DbaError> {
+async fn remove_if_copied(call: &Call, key: &[u8], moved: &[u8]) -> Result<bool, DbaError> {
     let (entities, options) = (call.entities().all_databases(), call.options());
     let source = entities.transaction([key.to_vec()], &options).await?;
     if source.type_of(key).await?.is_some() {
-        if !source.has_same_contents(key, &entities, &moved).await? {
+        if !source.has_same_contents(key, &entities, moved).await? {
             return Ok(false);
         }
         source.remove(key, &options).await?;
