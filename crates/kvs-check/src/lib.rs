@@ -12,6 +12,7 @@
 //! - [`record`]: histories of many entities as JSON Lines, which [`check`] verifies.
 //! - [`session`]: the weaker guarantee for reads from any replica: reads are monotonic, and all clients see one order.
 //! - [`board`]: the ranks, scores and periods of a leaderboard.
+//! - [`appends`]: strict serializability of transactions over several keys.
 //!
 //! ```
 //! use kvs_check::history::{Operation, Outcome};
@@ -34,6 +35,7 @@
 //! assert!(linearizable(Counter::default(), &history, Limits::default()).is_violated());
 //! ```
 
+pub mod appends;
 pub mod board;
 pub mod history;
 pub mod model;

@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod appends;
 mod boards;
 mod counters;
 mod feeds;
