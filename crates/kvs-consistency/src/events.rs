@@ -4,9 +4,11 @@
 //! under the entity's lock, and publishes them after the commit. A write that changes nothing has none, and neither has a retry
 //! that gets a stored reply. The registry names a command's own event. `new`, `del`, `expire` and `persist` follow from the header.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
+use kvs_core::codec::Bytes;
 use kvs_core::entity::{PendingCommits, Rows, Scope, Submitted, header};
 use kvs_core::env::{Env, uncancelled};
 use kvs_core::internal::IMPORT_PREFIX;
@@ -38,7 +40,7 @@ impl KeyState {
 pub(crate) struct Recorder {
     subscribers: Arc<KeyEvents>,
     pending: Option<PendingCommits>,
-    events: Vec<(Vec<u8>, &'static str)>,
+    events: Vec<(Vec<u8>, Cow<'static, str>)>,
     /// Whether the writes are submitted, and their outcome is unknown.
     is_in_doubt: bool,
 }
@@ -61,7 +63,7 @@ impl Recorder {
             && !key.starts_with(IMPORT_PREFIX)
             && self.subscribers.wants_class_of(event)
         {
-            self.events.push((name.to_vec(), event));
+            self.events.push((name.to_vec(), event.into()));
         }
     }
 
@@ -87,6 +89,16 @@ impl Recorder {
         }
     }
 
+    /// Removes the events, for an intent.
+    pub(crate) fn take_events(&mut self) -> Vec<(Bytes, String)> {
+        self.events.drain(..).map(|(name, event)| (Bytes(name), event.into_owned())).collect()
+    }
+
+    /// Records the events of an intent.
+    pub(crate) fn extend(&mut self, events: &[(Bytes, String)]) {
+        self.events.extend(events.iter().map(|(name, it)| (name.0.clone(), it.clone().into())));
+    }
+
     /// Discards the events so far.
     pub(crate) fn clear(&mut self) {
         self.events.clear();
@@ -95,7 +107,7 @@ impl Recorder {
     fn publish(&mut self) {
         self.is_in_doubt = false;
         for (name, event) in &self.events {
-            self.subscribers.publish(Topic::Commands, name, event);
+            self.subscribers.publish(Topic::Commands, name, event.clone());
         }
     }
 }
@@ -134,7 +146,7 @@ mod tests {
     async fn a_cancelled_write_publishes_its_events() {
         let subscribers = Arc::<KeyEvents>::default();
         let subscription = subscribers.subscribe(&[Topic::Commands]);
-        let events = vec![(b"a".to_vec(), "g:del")];
+        let events = vec![(b"a".to_vec(), "g:del".into())];
         let recorder = Recorder { subscribers, pending: None, events, is_in_doubt: false };
         let commit: Submitted = Some(tokio::task::yield_now().map(Ok).boxed());
         let write = publish_after(commit, Some(Box::new(recorder))).unwrap();

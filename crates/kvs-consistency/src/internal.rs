@@ -7,5 +7,7 @@ pub use crate::protocol::{BuildCommand, ReplyCommand};
 pub use crate::registry::check_header;
 pub use crate::reply_cache::ReplyCache;
 pub use crate::routing::database::without_database_prefixes;
-pub use crate::routing::{CachedReads, NearbyReplicas, outcome_unknown};
+pub use crate::routing::{
+    BranchHandler, CachedReads, CrossBucket, NearbyReplicas, outcome_unknown,
+};
 pub use crate::waves::into_waves;

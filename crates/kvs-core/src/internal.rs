@@ -40,6 +40,11 @@ pub mod staging {
     pub use crate::entity::staging::*;
 }
 
+/// The intents and decisions of transactions across buckets.
+pub mod two_phase {
+    pub use crate::entity::two_phase::*;
+}
+
 /// Watching and repairing a store's disk.
 pub mod disk {
     pub use crate::data_dir::sync_position::Loss;

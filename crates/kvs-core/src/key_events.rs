@@ -152,8 +152,9 @@ impl KeyEvents {
 
     /// Reports an event of the key with the stored name `name`.
     #[inline]
-    pub fn publish(&self, topic: Topic, name: &[u8], event: &'static str) {
-        self.for_each(topic, |queue| queue.push(Bytes(name.to_vec()), event.into()));
+    pub fn publish(&self, topic: Topic, name: &[u8], event: impl Into<Cow<'static, str>>) {
+        let event = event.into();
+        self.for_each(topic, |queue| queue.push(Bytes(name.to_vec()), event.clone()));
     }
 
     /// Reports that any key may have changed.

@@ -36,6 +36,10 @@ pub enum Safeguard {
     DirtyKeys,
     /// While the ring ships its logs, a node writes only once its time is confirmed.
     ConfirmedStamps,
+    /// A command waits for the intent of its entity.
+    PreparedLocks,
+    /// Each step of a transaction across buckets is synced.
+    SyncedSteps,
 }
 
 impl Safeguard {

@@ -94,6 +94,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kvs_consistency::internal::CrossBucket;
 use kvs_consistency::{EntityHandler, Executor, NodeEntities, REGION};
 use kvs_core::env::Env;
 use kvs_core::memory::Pool;
@@ -306,11 +307,12 @@ fn start_entities(
     sharding: &Sharding,
     env: &Env,
 ) -> Executor {
-    let started = sharding.start(REGION, EntityHandler::new(store.clone(), env.clone()));
-    #[expect(
-        clippy::expect_used,
-        reason = "the node's first region, with the default configuration"
-    )]
-    let region = started.expect("the entity region is started only once");
-    Executor::remote(crate::nearby::connect(NodeEntities::new(region, store, env.clone()), owners))
+    #[expect(clippy::expect_used, reason = "the node's first regions, with valid limits")]
+    let expect = |started: Result<_, _>| started.expect("each region is started only once");
+    let cross_bucket = CrossBucket::start(store.clone(), env.clone(), |name, handler, limits| {
+        expect(sharding.with_limits(limits).start(name, handler))
+    });
+    let region = expect(sharding.start(REGION, EntityHandler::new(store.clone(), env.clone())));
+    let router = NodeEntities::new(region, store, env.clone()).with_cross_bucket(cross_bucket);
+    Executor::remote(crate::nearby::connect(router, owners))
 }

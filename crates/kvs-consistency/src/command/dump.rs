@@ -7,8 +7,8 @@ use kvs_core::entity::header::{self, LOADING};
 use kvs_core::entity::lifecycle::{self, MARKER};
 use kvs_core::entity::operation::Context;
 use kvs_core::entity::{Rows, changelog};
-use kvs_core::internal::staging;
 use kvs_core::internal::staging::Staged;
+use kvs_core::internal::{staging, two_phase};
 use kvs_core::limits::{PAGE_BYTES_MAX, PAGE_ROWS_MAX};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Result, RowRef, Scan};
 
@@ -29,7 +29,7 @@ impl WholeCommand {
         | Self::Replace { rows }
         | Self::Add { rows, .. } = &self
         {
-            check_loaded(rows)?;
+            check_loaded(name, rows)?;
         }
         let (new, may_put) = match self {
             Self::Read { after } => {
@@ -67,10 +67,14 @@ impl WholeCommand {
 }
 
 /// Refuses the rows that code for all keys would fail on. Any user who may write a key can load rows into it.
-fn check_loaded(rows: &[(Bytes, Bytes)]) -> Result<()> {
+fn check_loaded(name: &[u8], rows: &[(Bytes, Bytes)]) -> Result<()> {
     rows.iter().try_for_each(|(Bytes(clustering), Bytes(value))| match clustering.first() {
         None => check_header(value),
-        Some(first) if *first < FIRST_ROW || Staged::is_key(clustering) => {
+        Some(first)
+            if *first < FIRST_ROW
+                || Staged::is_key(clustering)
+                || two_phase::Row::is_key(name, clustering) =>
+        {
             Err(DbaError::decode("a loaded row", "its key is reserved"))
         }
         Some(_) => Ok(()),
@@ -161,7 +165,9 @@ async fn read(rows: &Rows, after: Option<Bytes>) -> Result<EntityRows> {
     while let Some(scan) = scans.pop() {
         let page = dba.scan(name, &scan).await?;
         let row = |row: RowRef<'_>| (Bytes(row.clustering.to_vec()), Bytes(row.value.to_vec()));
-        found.rows.extend(page.rows().map(row));
+        // An intent has the values of other keys.
+        let own = page.rows().filter(|row| !two_phase::Row::is_key(name, row.clustering));
+        found.rows.extend(own.map(row));
         bytes += page.bytes();
         // Loaded rows may exceed the limits of their type.
         let continues = is_one_page && found.rows.len() < PAGE_ROWS_MAX && bytes < PAGE_BYTES_MAX;

@@ -1,6 +1,7 @@
 //! The payloads of the commands that belong to no data type, as they travel between nodes.
 
 pub(crate) mod batch;
+pub(crate) mod branch;
 mod build;
 mod changelog;
 mod dump;

@@ -4,6 +4,7 @@
 //! over an application's own connection. A command is encoded only when it leaves the process.
 
 mod cached_reads;
+mod cross_bucket;
 pub(crate) mod database;
 mod entities;
 mod job;
@@ -19,6 +20,7 @@ mod session;
 mod throttle;
 
 pub use cached_reads::CachedReads;
+pub use cross_bucket::{BranchHandler, CrossBucket};
 pub use entities::Entities;
 pub(crate) use job::JobRouter;
 pub(crate) use local::Local;

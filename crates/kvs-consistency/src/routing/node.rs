@@ -29,6 +29,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::cached_reads::{CachedReads, QUERY_BYTES_MAX, Share};
+use super::cross_bucket::CrossBucket;
 use super::entities::Entities;
 use super::nearby::NearbyReplicas;
 use super::region::{EntityRegion, reason_of};
@@ -63,6 +64,7 @@ pub struct NodeEntities {
     acquiring: Semaphore,
     waiter_reads: ReadThrottle,
     pub(super) nearby: Option<Box<dyn NearbyReplicas>>,
+    cross_bucket: Option<Arc<CrossBucket>>,
     cached: CachedReads,
     _gc: [Background; 4],
 }
@@ -84,6 +86,7 @@ impl NodeEntities {
             acquiring,
             waiter_reads: ReadThrottle::new(WAITER_READS_MAX),
             nearby: None,
+            cross_bucket: None,
             cached: CachedReads::default(),
             _gc: gc,
         }
@@ -93,6 +96,18 @@ impl NodeEntities {
     #[doc(hidden)]
     pub fn with_nearby(self, replicas: impl NearbyReplicas) -> Self {
         Self { nearby: Some(Box::new(replicas)), ..self }
+    }
+
+    /// Lets transactions span buckets, if the node has a part in such transactions. That type is internal to kvs.
+    ///
+    /// ```
+    /// # use kvs_consistency::NodeEntities;
+    /// fn within_one_bucket(router: NodeEntities) -> NodeEntities {
+    ///     router.with_cross_bucket(None)
+    /// }
+    /// ```
+    pub fn with_cross_bucket(self, cross_bucket: Option<Arc<CrossBucket>>) -> Self {
+        Self { cross_bucket, ..self }
     }
 
     /// Fails if the cluster blocks writes. Only the owner checks the writes of a restore.
@@ -475,15 +490,21 @@ impl Entities for NodeEntities {
         unchanged: &Unchanged,
         options: &CallOptions,
     ) -> Result<Option<Arc<dyn OpenTransaction>>> {
-        if !names.first().is_some_and(|name| self.region.is_here(name)) {
-            return Ok(None);
+        let cross_bucket =
+            self.cross_bucket.as_ref().filter(|it| !options.has_fallback && it.is_needed(names));
+        let checked = if cross_bucket.is_some() { names.len() } else { 1 };
+        if !names.is_empty() && names.iter().take(checked).all(|name| self.region.is_here(name)) {
+            // The only replica of all the buckets needs no two-phase commit.
+            let (store, env) = (self.store.clone(), self.env.clone());
+            match transaction::begin(store, env, names.clone(), unchanged, options).await {
+                // The other paths find the current owners.
+                Err(DbaError::NotOwner { .. }) => {}
+                Err(DbaError::Apart { .. }) if cross_bucket.is_some() => {}
+                begun => return begun.map(Some),
+            }
         }
-        let (store, env) = (self.store.clone(), self.env.clone());
-        match transaction::begin(store, env, names.clone(), unchanged, options).await {
-            // The remote path finds the current owner.
-            Err(DbaError::NotOwner { .. }) => Ok(None),
-            begun => begun.map(Some),
-        }
+        let Some(cross_bucket) = cross_bucket else { return Ok(None) };
+        Box::pin(cross_bucket.begin(names, unchanged, options)).await.map(Some)
     }
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {

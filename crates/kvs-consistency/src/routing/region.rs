@@ -72,10 +72,10 @@ impl EntityHandler {
     }
 }
 
-type Reply = Result<Raw, kvs_sharding::Failure>;
+pub(super) type Reply = Result<Raw, kvs_sharding::Failure>;
 
 /// Returns the encoded command of a message, and puts what is wrapped around it into `options`.
-fn unwrap_message<'a>(message: &'a [u8], options: &mut CallOptions) -> &'a [u8] {
+pub(super) fn unwrap_message<'a>(message: &'a [u8], options: &mut CallOptions) -> &'a [u8] {
     let (restore, command) = restore::split(message);
     let (reports_events, command) = reporting::split(command);
     let (command, session) = session::command(command);
@@ -142,7 +142,7 @@ impl Handler for EntityHandler {
 }
 
 /// Encodes a failure as a reply, or returns it as an error if the region should act on it, for example by rerouting.
-fn failure_reply(failure: Failure) -> Reply {
+pub(super) fn failure_reply(failure: Failure) -> Reply {
     let for_sharding = match &failure {
         Failure::Dba(error) => kvs_sharding::Failure::of_store(error),
         _ => None,

@@ -21,11 +21,11 @@ use crate::registry::{Command, Failure};
 use crate::reply::{Answer, digest};
 
 /// How long a lease lasts after a step. Shorter than a command's default deadline, so that waiting commands succeed.
-const IDLE_MAX: Duration = Duration::from_secs(2);
+pub(super) const IDLE_MAX: Duration = Duration::from_secs(2);
 /// How long a lease lasts in total.
 const AGE_MAX: Duration = Duration::from_secs(10);
 /// The maximum number of leases on a node. Further transactions run optimistically.
-const LEASES_MAX: usize = 65_536;
+pub(super) const LEASES_MAX: usize = 65_536;
 
 /// The leases of one node, by id.
 #[derive(Clone, Default)]

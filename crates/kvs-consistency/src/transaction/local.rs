@@ -8,8 +8,8 @@ use kvs_core::env::{Clock, Env};
 use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use tokio::sync::Mutex;
 
-use super::open::{Open, Opened};
-use super::{Names, OpenTransaction, record_build, refused};
+use super::open::Open;
+use super::{Names, OpenTransaction, may_span_buckets, record_build, refused};
 use crate::protocol::BuildCommand;
 use crate::protocol::transaction::Unchanged;
 use crate::registry::{Command, Failure};
@@ -25,14 +25,11 @@ pub(crate) async fn begin(
 ) -> Result<Arc<dyn OpenTransaction>> {
     let mut options = options.clone();
     options.command = None;
-    let Opened::Open(open) = Open::begin(&*store, names, unchanged, &options).await? else {
-        return Err(refused("the transaction was already applied"));
-    };
-    let state = Mutex::new(State::Open(open));
-    Ok(Arc::new(Local { store, env, frozen: OnceLock::new(), state }))
+    let open = Open::begin(&*store, names, unchanged, &options).await?.into_open()?;
+    Ok(Arc::new(Local::new(store, env, open)))
 }
 
-struct Local {
+pub(super) struct Local {
     store: Arc<dyn EntityStore>,
     env: Env,
     /// Replaces `env` once the time is frozen.
@@ -72,6 +69,44 @@ enum State {
     Ended,
 }
 
+impl Local {
+    pub(super) fn new(store: Arc<dyn EntityStore>, env: Env, open: Open) -> Self {
+        Self { store, env, frozen: OnceLock::new(), state: Mutex::new(State::Open(open)) }
+    }
+
+    /// Makes all later commands see the time `now_ms`, unless it is frozen already.
+    pub(super) async fn freeze_at(&self, now_ms: u64) {
+        let State::Open(open) = &mut *self.state.lock().await else { return };
+        self.frozen.get_or_init(|| {
+            let (is_confirmed, running) = (self.env.clock.is_confirmed(), self.env.clock.clone());
+            open.read_from(self.store.transactions().rows_at(now_ms));
+            Env {
+                clock: Arc::new(FrozenClock { now_ms, is_confirmed, running }),
+                ..self.env.clone()
+            }
+        });
+    }
+
+    /// Returns the size of the writes, if there are any.
+    pub(super) async fn written_bytes(&self) -> Option<usize> {
+        let State::Open(open) = &*self.state.lock().await else { return None };
+        open.written_bytes()
+    }
+
+    /// Ends the transaction, and returns its locks and writes unless it has failed.
+    pub(super) async fn end(&self) -> Result<Open> {
+        match std::mem::replace(&mut *self.state.lock().await, State::Ended) {
+            State::Open(open) => Ok(open),
+            State::Failed(error) => Err(error),
+            State::Ended => Err(refused("the transaction has ended")),
+        }
+    }
+
+    pub(super) async fn has_ended(&self) -> bool {
+        matches!(*self.state.lock().await, State::Ended)
+    }
+}
+
 #[async_trait]
 impl OpenTransaction for Local {
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
@@ -100,22 +135,17 @@ impl OpenTransaction for Local {
 
     async fn try_lock(&self, name: &Arc<[u8]>) -> Result<bool> {
         match &mut *self.state.lock().await {
-            State::Open(open) => open.try_lock(&*self.store, name).await,
+            State::Open(open) => match open.try_lock(&*self.store, name).await {
+                // The caller begins again with this name, and so across buckets.
+                Err(DbaError::Apart { .. }) if may_span_buckets(&*self.store) => Ok(false),
+                locked => locked,
+            },
             _ => Err(refused("the transaction has ended")),
         }
     }
 
     async fn freeze_time(&self) {
-        let State::Open(open) = &mut *self.state.lock().await else { return };
-        self.frozen.get_or_init(|| {
-            let is_confirmed = self.env.clock.is_confirmed();
-            let (now_ms, running) = (self.env.clock.now_ms(), self.env.clock.clone());
-            open.read_from(self.store.transactions().rows_at(now_ms));
-            Env {
-                clock: Arc::new(FrozenClock { now_ms, is_confirmed, running }),
-                ..self.env.clone()
-            }
-        });
+        self.freeze_at(self.env.clock.now_ms()).await;
     }
 
     async fn discard_writes(&self) -> Result<()> {
@@ -126,14 +156,9 @@ impl OpenTransaction for Local {
     }
 
     async fn commit(&self) -> Result<()> {
-        let state = std::mem::replace(&mut *self.state.lock().await, State::Ended);
-        match state {
-            State::Open(open) => match open.submit(&*self.store, Vec::new(), &self.env).await? {
-                Some(submitted) => submitted.await,
-                None => Ok(()),
-            },
-            State::Failed(error) => Err(error),
-            State::Ended => Err(refused("the transaction has ended")),
+        match self.end().await?.submit(&*self.store, Vec::new(), &self.env).await? {
+            Some(submitted) => submitted.await,
+            None => Ok(()),
         }
     }
 }

@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kvs_core::limits::{at_most, transaction_ops_max};
 use kvs_core::memory::Pool;
-use kvs_core::{DbaError, Outcome, Result};
+use kvs_core::{DbaError, Result};
 use parking_lot::Mutex;
 use tokio::task::yield_now;
 
 use super::local::failed;
-use super::{Names, OpenTransaction};
+use super::{Names, OpenTransaction, retryable};
 
 /// A transaction yields after this many commands, so that a caller who polls a future only once can bound its time.
 const COMMANDS_PER_YIELD: usize = 512;
@@ -140,10 +140,5 @@ impl LockSet {
 }
 
 fn contended() -> DbaError {
-    DbaError::Ring {
-        operation: "a transaction",
-        reason: "other commands hold the locks of keys that it didn't declare".to_owned(),
-        outcome: Outcome::NotApplied,
-        is_retryable: true,
-    }
+    retryable("other commands hold the locks of keys that it didn't declare")
 }

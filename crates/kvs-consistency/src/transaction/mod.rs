@@ -1,11 +1,13 @@
 //! The owner's side of transactions.
 
+mod branches;
 mod growth;
 mod leases;
 mod local;
 mod lock_set;
 mod open;
 mod step;
+mod writes;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,11 +18,12 @@ use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use crate::protocol::transaction::{Unchanged, Watched};
 use crate::registry::Command;
 use crate::reply::Answer;
+pub(crate) use branches::{Branches, may_span_buckets};
 pub(crate) use leases::Leases;
 pub(crate) use local::{begin, failed};
 pub use lock_set::LockSet;
+use open::Open;
 pub(crate) use open::check_movable;
-use open::{Open, Opened};
 pub(crate) use step::start;
 
 /// The names of a transaction's entities, in lock order.
@@ -63,9 +66,7 @@ pub(crate) async fn watch(
     options: &CallOptions,
 ) -> Result<Watched> {
     let opened = Open::begin(store, Names::from([name]), &Unchanged::new(), options).await?;
-    let Opened::Open(mut open) = opened else {
-        return Err(refused("the transaction was already applied"));
-    };
+    let mut open = opened.into_open()?;
     let watched = open.watch(store).await?;
     if let Some(confirmed) = open.discard(store) {
         confirmed.await?;
@@ -81,6 +82,16 @@ pub(crate) fn refused(reason: impl Into<String>) -> DbaError {
         reason: reason.into(),
         outcome: Outcome::NotApplied,
         is_retryable: false,
+    }
+}
+
+/// Creates the error of a transaction that has changed nothing, and may succeed later.
+pub(crate) fn retryable(reason: impl Into<String>) -> DbaError {
+    DbaError::Ring {
+        operation: "a transaction",
+        reason: reason.into(),
+        outcome: Outcome::NotApplied,
+        is_retryable: true,
     }
 }
 

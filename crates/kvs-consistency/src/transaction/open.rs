@@ -12,19 +12,20 @@ use kvs_core::entity::{
     Begun, Marked, Rows, Scope, Submitted, Turn, header, lifecycle, read_headers_ahead, whole,
 };
 use kvs_core::env::Env;
+use kvs_core::internal::two_phase::{BranchId, Intent};
 use kvs_core::limits::{at_most, transaction_bytes_max, transaction_ops_max};
-use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Key, Result};
+use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Key, Result, Value};
 
 use super::growth::Growth;
+use super::writes::FinishedWrites;
 use super::{Names, refused};
 use crate::changelog;
 use crate::events::{Recorder, publish_after};
-use crate::expiry_timers;
 use crate::protocol::transaction::{Unchanged, Watched};
 use crate::protocol::{BuildCommand, KeyCommand};
 use crate::registry::{Command, DataType, Failure};
 use crate::reply::Answer;
-use crate::timers;
+use crate::timers::LogWrites;
 
 /// An open transaction.
 pub(crate) struct Open {
@@ -51,6 +52,20 @@ pub(crate) enum Opened {
     Open(Open),
     /// A transaction with this command id was already applied, with this result.
     Done(Vec<u8>),
+}
+
+impl Opened {
+    /// Returns the transaction of a call without a command id.
+    pub(super) fn into_open(self) -> Result<Open> {
+        match self {
+            Self::Open(open) => Ok(open),
+            Self::Done(_) => Err(already_applied()),
+        }
+    }
+}
+
+fn already_applied() -> DbaError {
+    refused("the transaction was already applied")
 }
 
 impl Open {
@@ -326,13 +341,70 @@ impl Open {
     /// Submits the writes. The returned future, if any, gives the outcome. `result` is stored if the transaction has a
     /// command id.
     pub(crate) async fn submit(
-        mut self,
+        self,
         store: &dyn EntityStore,
         result: Vec<u8>,
         env: &Env,
     ) -> Result<Submitted> {
-        let mut marks = changelog::writes_for(store, &self.logged, env).await?;
-        let mut writes = Vec::new();
+        self.submit_with(store, LogWrites::new(), result, env).await
+    }
+
+    /// Like [`submit`](Self::submit), with further writes to change logs.
+    pub(super) async fn submit_with(
+        mut self,
+        store: &dyn EntityStore,
+        log_writes: LogWrites,
+        result: Vec<u8>,
+        env: &Env,
+    ) -> Result<Submitted> {
+        let mut writes = self.take_writes(store)?;
+        writes.add_log_writes(store, &self.rows, log_writes, env).await?;
+        Ok(publish_after(self.submitted(store, writes.batches, result), writes.recorder))
+    }
+
+    /// Submits the writes as the intent of `branch`, whose commands saw the time `time_ms`.
+    pub(super) async fn prepare(
+        mut self,
+        store: &dyn EntityStore,
+        branch: &BranchId,
+        home: BranchId,
+        time_ms: u64,
+        env: &Env,
+    ) -> Result<Submitted> {
+        let names = self.scopes.keys().cloned().collect();
+        let mut writes = self.take_writes(store)?;
+        writes.check_limits(store, &self.rows, env).await?;
+        // A search that begins after the decision must find these keys dirty, even before the finish.
+        let mut log_writes = changelog::writes_for(store, &writes.logged, env).await?;
+        let frees_space = writes.batches.iter().all(|(_, batch)| batch.makes_room());
+        let intent = writes.into_intent(names, home, time_ms).to_bytes()?;
+        let row = Batch::new().put(Intent::key(branch.id), intent);
+        let row = if frees_space { row.making_room() } else { row };
+        log_writes.insert(0, (branch.log(), row));
+        Ok(self.submitted(store, log_writes, Vec::new()))
+    }
+
+    /// Gives the commit the deadline and the session of another call.
+    pub(super) async fn resume(
+        mut self,
+        store: &dyn EntityStore,
+        options: &CallOptions,
+    ) -> Result<Self> {
+        self.turn = match store.cluster().resume(self.turn, options).await? {
+            Begun::Turn(turn) => turn,
+            Begun::Done(_) => return Err(already_applied()),
+        };
+        Ok(self)
+    }
+
+    /// Returns the size of the writes, if there are any.
+    pub(super) fn written_bytes(&self) -> Option<usize> {
+        (self.ops > 0).then_some(self.bytes)
+    }
+
+    /// Ends the fences, and removes the writes from the scopes.
+    fn take_writes(&mut self, store: &dyn EntityStore) -> Result<FinishedWrites> {
+        let mut batches = Vec::new();
         for (name, scope) in std::mem::take(&mut self.scopes) {
             if let Some(holder) = self.unfences {
                 store.transactions().unfence(&name, holder);
@@ -346,23 +418,10 @@ impl Open {
                     Usage::Command { uses_value: true, uses_key: true, changes_redis_key: false };
                 store.cluster().admit(&name, usage, Some(&self.turn))?;
             }
-            if let Some(due_ms) = timers::due_after(&batch) {
-                Box::pin(timers::set(store, &name, due_ms, &mut marks)).await?;
-            }
-            if expiry_timers::are_kept(store) {
-                Box::pin(expiry_timers::update(
-                    store,
-                    Rows::new(self.rows.clone(), &name),
-                    &batch,
-                    &mut marks,
-                ))
-                .await?;
-            }
-            writes.push((name, if self.growth.is_none() { batch.making_room() } else { batch }));
+            batches.push((name, if self.growth.is_none() { batch.making_room() } else { batch }));
         }
-        writes.extend(marks);
-        let recorder = self.recorder.take();
-        Ok(publish_after(self.submitted(store, writes, result), recorder))
+        let (logged, recorder) = (std::mem::take(&mut self.logged), self.recorder.take());
+        Ok(FinishedWrites { batches, logged, recorder })
     }
 
     fn submitted(

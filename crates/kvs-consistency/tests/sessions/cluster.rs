@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::TryStreamExt;
+use kvs_consistency::internal::CrossBucket;
 use kvs_consistency::{EntityHandler, Executor, NodeEntities, REGION};
 use kvs_core::entity::LocalEntities;
 use kvs_core::env::{Env, ManualClock};
@@ -105,6 +106,15 @@ impl Cluster {
 
     /// Starts a cluster with a replication factor of three.
     pub(crate) async fn seeded(nodes: u16, seed: u64) -> Arc<Self> {
+        Self::start(nodes, seed, false).await
+    }
+
+    /// Like [`seeded`](Self::seeded), with transactions across buckets.
+    pub(crate) async fn spanning_buckets(nodes: u16, seed: u64) -> Arc<Self> {
+        Self::start(nodes, seed, true).await
+    }
+
+    async fn start(nodes: u16, seed: u64, spans_buckets: bool) -> Arc<Self> {
         let (env, clock) = Env::manual(1_700_000_000_000, seed);
         let ids: Vec<_> = (0..nodes).map(|_| NodeId::new(&env)).collect();
         let member = |n: u16| {
@@ -136,7 +146,15 @@ impl Cluster {
             let sharding = Sharding::new(logs.owners(), env.clone(), Config::default());
             let handler = EntityHandler::new(logs.entities(), env.clone());
             let region = sharding.start(REGION, handler).unwrap();
+            if spans_buckets {
+                logs.entities().as_two_phase().unwrap().enable();
+            }
+            let cross_bucket =
+                CrossBucket::start(logs.entities(), env.clone(), |name, it, limits| {
+                    sharding.with_limits(limits).start(name, it).unwrap()
+                });
             let near = NodeEntities::new(region, logs.entities(), env.clone());
+            let near = near.with_cross_bucket(cross_bucket);
             entities.push(Executor::remote(Arc::new(near)));
         }
         Arc::new(Self { links, ids, entities, env, clock })
@@ -170,6 +188,18 @@ impl Cluster {
         let bucket = |name: &String| self.links.layout().bucket_of(name.as_bytes());
         let first = bucket(&"0".to_owned());
         (0..).map(|n| n.to_string()).filter(|name| bucket(name) == first).take(count).collect()
+    }
+
+    /// Returns names in different buckets.
+    pub(crate) fn strangers(&self, count: usize) -> Vec<String> {
+        let (layout, mut seen) = (self.links.layout(), BTreeSet::new());
+        let names = (0..).map(|n: u32| n.to_string());
+        names.filter(|name| seen.insert(layout.bucket_of(name.as_bytes()))).take(count).collect()
+    }
+
+    /// Returns a name whose first replica is node `n`.
+    pub(crate) fn owned_by(&self, n: usize) -> String {
+        (0..).map(|it: u32| it.to_string()).find(|name| self.replicas(name)[0] == n).unwrap()
     }
 
     /// Partitions node `n` from all others.

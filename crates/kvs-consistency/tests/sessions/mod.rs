@@ -4,6 +4,7 @@ mod batches;
 mod boards;
 mod change_logs;
 mod cluster;
+mod cross_bucket;
 mod feeds;
 mod gc;
 mod hashes;

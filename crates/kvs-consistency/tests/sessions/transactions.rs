@@ -8,7 +8,7 @@ use super::*;
 type Transfer = (usize, usize, i64);
 
 /// Moves money between two accounts. The last name is the feed of transfers.
-async fn transfer(
+pub(super) async fn transfer(
     entities: &Executor,
     names: &[String],
     (from, to, amount): Transfer,
@@ -27,7 +27,7 @@ async fn transfer(
 }
 
 /// Checks that the balances match the recorded transfers, and returns the number of transfers.
-async fn check(step: Transaction, names: &[String]) -> Result<u64, DbaError> {
+pub(super) async fn check(step: Transaction, names: &[String]) -> Result<u64, DbaError> {
     let (log, accounts) = names.split_last().unwrap();
     let transfers = step.feed::<Transfer>(log.as_str());
     let mut expected = vec![0; accounts.len()];
@@ -71,56 +71,58 @@ async fn any_node_can_run_a_transaction_within_a_bucket() {
     }
 }
 
-/// Nodes are partitioned and healed during the transfers.
 #[tokio::test(start_paused = true)]
 async fn no_transaction_is_partially_applied() {
     for seed in 0..4 {
         let cluster = Cluster::seeded(5, seed).await;
-        let names = Arc::new(cluster.neighbours(4));
-        let clients: Vec<_> = (0..5)
-            .map(|_| {
-                let (cluster, names) = (cluster.clone(), names.clone());
-                kvs_core::env::spawn(async move {
-                    let (mut done, mut unknown) = (0, 0);
-                    for _ in 0..40 {
-                        let draw = usize::try_from(cluster.env.random.next_u64() >> 8).unwrap();
-                        let entities = cluster.entities(draw % 5);
-                        let options = CallOptions::default().deadline(Duration::from_secs(1));
-                        if draw / 5 % 4 == 0 {
-                            if let Ok(step) = entities.transaction(names.to_vec(), &options).await {
-                                // A failed read is not a wrong result.
-                                let _ = check(step, &names).await;
-                            }
-                            continue;
-                        }
-                        let amount = i64::try_from(draw / 180 % 100).unwrap();
-                        let money = (draw / 20 % 3, draw / 60 % 3, amount);
-                        match transfer(entities, &names, money).await {
-                            Ok(()) => done += 1,
-                            Err(error) if error.outcome() == kvs_core::Outcome::Unknown => {
-                                unknown += 1
-                            }
-                            Err(_) => {}
-                        }
-                        sleep(Duration::from_millis(draw as u64 / 5 % 40)).await;
-                    }
-                    (done, unknown)
-                })
-            })
-            .collect();
-        cluster.partition_during(&clients).await;
-        let (mut done, mut unknown) = (0, 0);
-        for client in clients {
-            let (also_done, also_unknown) = client.await.unwrap();
-            (done, unknown) = (done + also_done, unknown + also_unknown);
-        }
-        sleep(Duration::from_secs(10)).await;
-        let options = CallOptions::default();
-        let step = cluster.entities(0).transaction(names.to_vec(), &options).await.unwrap();
-        let found = check(step, &names).await.unwrap();
-        assert!(done > 20, "{done}");
-        assert!((done..=done + unknown).contains(&found), "{done}, {unknown}, {found}");
+        survive_partitions(&cluster, cluster.neighbours(4)).await;
     }
+}
+
+/// Partitions and heals the five nodes of `cluster` during transfers between `names`.
+pub(super) async fn survive_partitions(cluster: &Arc<Cluster>, names: Vec<String>) {
+    let names = Arc::new(names);
+    let clients: Vec<_> = (0..5)
+        .map(|_| {
+            let (cluster, names) = (cluster.clone(), names.clone());
+            kvs_core::env::spawn(async move {
+                let (mut done, mut unknown) = (0, 0);
+                for _ in 0..40 {
+                    let draw = usize::try_from(cluster.env.random.next_u64() >> 8).unwrap();
+                    let entities = cluster.entities(draw % 5);
+                    let options = CallOptions::default().deadline(Duration::from_secs(1));
+                    if draw / 5 % 4 == 0 {
+                        if let Ok(step) = entities.transaction(names.to_vec(), &options).await {
+                            // A failed read is not a wrong result.
+                            let _ = check(step, &names).await;
+                        }
+                        continue;
+                    }
+                    let amount = i64::try_from(draw / 180 % 100).unwrap();
+                    let money = (draw / 20 % 3, draw / 60 % 3, amount);
+                    match transfer(entities, &names, money).await {
+                        Ok(()) => done += 1,
+                        Err(error) if error.outcome() == kvs_core::Outcome::Unknown => unknown += 1,
+                        Err(_) => {}
+                    }
+                    sleep(Duration::from_millis(draw as u64 / 5 % 40)).await;
+                }
+                (done, unknown)
+            })
+        })
+        .collect();
+    cluster.partition_during(&clients).await;
+    let (mut done, mut unknown) = (0, 0);
+    for client in clients {
+        let (also_done, also_unknown) = client.await.unwrap();
+        (done, unknown) = (done + also_done, unknown + also_unknown);
+    }
+    sleep(Duration::from_secs(10)).await;
+    let options = CallOptions::default();
+    let step = cluster.entities(0).transaction(names.to_vec(), &options).await.unwrap();
+    let found = check(step, &names).await.unwrap();
+    assert!(done > 20, "{done}");
+    assert!((done..=done + unknown).contains(&found), "{done}, {unknown}, {found}");
 }
 
 #[tokio::test(start_paused = true)]

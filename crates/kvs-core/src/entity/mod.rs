@@ -67,6 +67,7 @@ mod scope;
 pub(crate) mod staging;
 mod store;
 mod turn;
+pub(crate) mod two_phase;
 pub mod typed;
 mod undo;
 mod view;

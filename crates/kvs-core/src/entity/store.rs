@@ -14,6 +14,7 @@ use super::names::{Gone, KeyCount, Names, Place, Survey};
 use super::operation::Since;
 use super::released::{CapabilityRef, Released, with_released_methods};
 use super::turn::{Begun, Turn};
+use super::two_phase::TwoPhase;
 use super::view::View;
 use crate::batch::Batch;
 use crate::database::Database;
@@ -154,6 +155,17 @@ pub trait EntityStore: Send + Sync + 'static {
 
     /// Returns `Some(self)` if the store implements [`Cluster`].
     fn as_cluster(&self) -> Option<&dyn Cluster> {
+        None
+    }
+
+    /// Returns `Some(self)` if the store can take part in transactions across buckets. That interface is internal to kvs.
+    ///
+    /// ```
+    /// # use kvs_core::{EntityStore, RowKind, Store, entity::LocalEntities};
+    /// let rows = std::sync::Arc::new(Store::memory().rows(RowKind::Entity));
+    /// assert!(LocalEntities::new(rows).as_two_phase().is_none());
+    /// ```
+    fn as_two_phase(&self) -> Option<&dyn TwoPhase> {
         None
     }
 

@@ -314,7 +314,7 @@ pub(crate) fn publish_events(
     }
     let key_events = server.messaging.key_events.clone();
     let publish = move || {
-        events.iter().for_each(|(name, event)| key_events.publish(Topic::Commands, name, event))
+        events.iter().for_each(|(name, event)| key_events.publish(Topic::Commands, name, *event))
     };
     match pending {
         Some(pending) => pending.on_success(publish),

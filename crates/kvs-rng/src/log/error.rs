@@ -1,7 +1,10 @@
 //! The errors that commands return.
 
+use std::time::Duration;
+
 use kvs_core::{DbaError, Outcome};
 
+use crate::hash::Bucket;
 use crate::identity::NodeId;
 
 const COMMAND: &str = "command";
@@ -14,6 +17,16 @@ pub(super) fn unavailable(reason: &str) -> DbaError {
 /// The bucket's owner is overloaded.
 pub(super) fn busy(what: &str) -> DbaError {
     ring(format!("the owner of the bucket is busy: {what}"), Outcome::NotApplied)
+}
+
+/// An intent has locked the entity `name` for `time`, for the transaction `id`, whose decision is in the bucket `home`.
+pub(super) fn prepared(name: &[u8], id: u64, home: Bucket, time: Duration) -> DbaError {
+    let (name, seconds) = (name.escape_ascii(), time.as_secs());
+    let reason = format!(
+        "\"{name}\" is locked by transaction {id:016x}, which is still unfinished after {seconds} s; its decision is in \
+         bucket {home}, so if this lasts, check that a majority of that bucket's replicas is up"
+    );
+    ring(reason, Outcome::NotApplied)
 }
 
 /// Another node owns the bucket.

@@ -122,6 +122,7 @@ pub use entry::{Entry, Epoch, Payload, Position};
 mod bucket;
 mod bucket_map;
 mod bucket_store;
+mod change_log_names;
 mod counters;
 mod disk;
 mod driver;

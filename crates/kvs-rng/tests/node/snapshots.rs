@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kvs_core::codec::Bytes;
+use kvs_core::entity::Begun;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
-use kvs_core::{DbaError, RowKind};
+use kvs_core::internal::two_phase::{BranchId, Decision, Intent, Prepared};
+use kvs_core::{Batch, CallOptions, DbaError, RowKind, Value};
 use kvs_rng::node::Node;
 
 use crate::entities::add;
@@ -147,4 +150,54 @@ async fn a_snapshot_expires_when_its_reader_is_silent() {
     until("it expires", async || machines.iter().all(|it| it.node().snapshots_held() == 0)).await;
     let error = machines[1].node().read_snapshot(id, &[]).await.unwrap_err();
     assert!(error.to_string().contains("start the backup again"), "{error}");
+}
+
+/// Commits a row to the change log of the entity `name`, at its owner.
+async fn write_log(machines: &[Machine], name: &str, key: Vec<u8>, value: Vec<u8>) {
+    let write = async |machine: &Machine| {
+        let store = machine.node().entities();
+        let log = store.change_logs().log_of(name.as_bytes()).unwrap();
+        let begun = store.begin(log.clone(), &CallOptions::default()).await?;
+        let Begun::Turn(turn) = begun else { panic!("the command has no id") };
+        let writes = vec![(log, Batch::new().put(key.clone(), value.clone()))];
+        store.transactions().submit_all(turn, writes, Vec::new()).await
+    };
+    until("an owner has the row", async || {
+        futures_util::future::join_all(machines.iter().map(write)).await.iter().any(Result::is_ok)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_has_the_rows_of_the_intents_whose_decisions_it_has() {
+    let mut machines = cluster(3, (3, 2, 2)).await;
+    machines.iter().for_each(|it| it.node().entities().as_two_phase().unwrap().enable());
+    let (store, mut expected) = (machines[0].node().entities(), Content::new());
+    let mut names = Vec::from_iter((0..12).map(|n| format!("wallet {n}")));
+    names.sort_by_key(|name| store.cluster().part_of(name.as_bytes()));
+    let branch = |name: &str, id| {
+        let log = Bytes(store.change_logs().log_of(name.as_bytes()).unwrap().to_vec());
+        BranchId { log, id }
+    };
+    // Half of the homes come before their branches, and half after.
+    for ((name, home), id) in names.iter().zip(names.iter().rev()).zip(0..) {
+        let entities = vec![Prepared::new(name.as_bytes(), false, Batch::new().put([0x10], "new"))];
+        let intent = Intent { home: branch(home, 100 + id), time_ms: 0, entities, events: vec![] };
+        write_log(&machines, name, Intent::key(id), intent.to_bytes().unwrap()).await;
+        if id % 2 == 0 {
+            let decision = Decision { branches: vec![branch(name, id)] }.to_bytes().unwrap();
+            write_log(&machines, home, Decision::key(100 + id), decision).await;
+            expected.insert(name.clone(), "new".into());
+        }
+    }
+    drop(store);
+    let id = take_everywhere(&machines).await;
+
+    let mut content = Content::new();
+    let mut cursor = read(machines[0].node(), id, &[], &mut content).await.unwrap();
+    machines[0].kill().await;
+    while let Some(at) = cursor {
+        cursor = read(machines[1].node(), id, &at, &mut content).await.unwrap();
+    }
+    assert_eq!(content, expected);
 }

@@ -35,7 +35,7 @@ pub struct Sharding {
     owners: Arc<dyn Owners>,
     env: Env,
     config: Config,
-    names: Mutex<BTreeSet<String>>,
+    names: Arc<Mutex<BTreeSet<String>>>,
     calls: Arc<OutboundLimits>,
     budget: Arc<InboundBudget>,
 }
@@ -45,7 +45,22 @@ impl Sharding {
     pub fn new(owners: Arc<dyn Owners>, env: Env, config: Config) -> Self {
         let (calls, budget) =
             (Arc::new(OutboundLimits::new(&config)), Arc::new(InboundBudget::new(&config)));
-        Self { owners, env, config, names: Mutex::default(), calls, budget }
+        Self { owners, env, config, names: Arc::default(), calls, budget }
+    }
+
+    /// Returns the same node's sharding with another `config`. The regions that it starts have separate limits, so their messages
+    /// never wait for those of the others.
+    ///
+    /// ```
+    /// # use kvs_sharding::{Config, Sharding};
+    /// fn for_urgent_messages(sharding: &Sharding) -> Sharding {
+    ///     sharding.with_limits(Config::default())
+    /// }
+    /// ```
+    #[must_use]
+    pub fn with_limits(&self, config: Config) -> Self {
+        let names = self.names.clone();
+        Self { names, ..Self::new(self.owners.clone(), self.env.clone(), config) }
     }
 
     /// Starts the region `name` (1 to 128 bytes) on this node. Every node of the cluster must start it. It runs until

@@ -2,6 +2,7 @@
 
 mod checkpoint;
 mod counts;
+mod intents;
 mod mirror;
 mod open_batch;
 mod overlay;
@@ -14,11 +15,12 @@ mod usage;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kvs_core::Outcome;
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::hash::Bucket;
@@ -32,6 +34,7 @@ use crate::watch_cell::WatchCell;
 use counts::OwnerCounts;
 
 pub(crate) use checkpoint::Checkpoint;
+pub(crate) use intents::IntentTable;
 pub(crate) use mirror::Mirror;
 pub(crate) use open_batch::OpenBatch;
 pub(crate) use overlay::Overlay;
@@ -58,6 +61,12 @@ pub(crate) struct BucketLog {
     pub(crate) commands: AtomicUsize,
     /// Each open transaction holds a clone.
     pub(crate) transactions: Arc<()>,
+    /// So does each flush that waits for intents.
+    pub(crate) flushes: Arc<()>,
+    /// The counter of the epoch in which the bucket has no intent and no uncommitted finish, or 0. It spares commands the lock.
+    pub(crate) no_intents_in: AtomicU64,
+    /// Wakes the commands that wait for an intent.
+    pub(crate) finished: Notify,
     /// The last ownership probe: the node that was asked, the highest epoch then seen, the time, and the reply.
     pub(crate) last_probe: tokio::sync::Mutex<Option<(NodeId, Epoch, Instant, bool)>>,
 }
@@ -106,6 +115,7 @@ pub(crate) struct State {
     pub(crate) mirror: Option<Box<Mirror>>,
     /// The commands that follow the last entry. **Invariant:** this node is the serving owner in the batch's epoch.
     pub(crate) batch: Option<OpenBatch>,
+    pub(crate) intents: IntentTable,
     /// Whether the bucket was last recorded as being in doubt.
     pub(crate) is_in_doubt: bool,
     pub(crate) checkpoint: Checkpoint,
@@ -177,6 +187,7 @@ impl BucketLog {
             overlay: Overlay::default(),
             mirror: None,
             batch: None,
+            intents: IntentTable::default(),
             is_in_doubt: head.doubt.is_some(),
             checkpoint: Checkpoint::default(),
             deferred: None,
@@ -212,6 +223,9 @@ impl BucketLog {
             counts: OwnerCounts::default(),
             commands: AtomicUsize::new(0),
             transactions: Arc::default(),
+            flushes: Arc::default(),
+            no_intents_in: AtomicU64::new(0),
+            finished: Notify::new(),
             last_probe: tokio::sync::Mutex::default(),
         }
     }
@@ -226,6 +240,10 @@ impl BucketLog {
 
     pub(crate) fn has_transactions(&self) -> bool {
         Arc::strong_count(&self.transactions) > 1
+    }
+
+    pub(crate) fn has_waiting_flush(&self) -> bool {
+        Arc::strong_count(&self.flushes) > 1
     }
 
     pub(crate) fn is_dead(&self) -> bool {

@@ -29,6 +29,8 @@ pub(crate) struct OpenBatch {
     pub(crate) bytes: usize,
     /// The lowest priority of those writes.
     pub(crate) priority: Priority,
+    /// Whether it has an intent or a decision, and so can't bypass the log.
+    pub(crate) needs_sync: bool,
     /// Whether a task will [seal](crate::log::driver) the batch. If not, the commit of the previous entry does.
     pub(crate) is_scheduled: bool,
 }
@@ -44,7 +46,8 @@ impl State {
         let mut batch = self.batch.take().unwrap_or_else(|| {
             let (number, ticket) = self.wait(0);
             let (rows, priority) = (BTreeMap::new(), Priority::Vital);
-            OpenBatch { epoch, number, ticket, rows, bytes: 0, priority, is_scheduled: false }
+            let (needs_sync, is_scheduled) = (false, false);
+            OpenBatch { epoch, number, ticket, rows, bytes: 0, priority, needs_sync, is_scheduled }
         });
         if !writes.is_empty() {
             self.add_command(batch.number, size);

@@ -6,13 +6,18 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::atomic::Ordering;
 
+use kvs_core::format::envelope::Envelope;
+use kvs_core::format::stored_key;
+use kvs_core::internal::two_phase::{Intent, KEYS, Row};
 use kvs_core::store::EngineSnapshot;
 use kvs_core::{Order, Result, StoredRow};
 
 use super::format::{self, Head};
 use super::rows;
 use crate::hash::Bucket;
+use crate::layout::{Layout, Level};
 use crate::log::{Entry, Logs, Position, Writes, error};
 
 /// The maximum number of rows in a page. A page also ends once it has `PAGE_BYTES`.
@@ -32,14 +37,39 @@ impl Logs {
     }
 
     /// Reads a page of a bucket's rows in a snapshot as of entry `upto`, starting after the key `after`. Also returns
-    /// the key after which the next page starts.
+    /// the key after which the next page starts. The page includes the rows of the intents that are `committed`.
     pub(crate) async fn page_in(
+        &self,
+        snapshot: &EngineSnapshot,
+        (bucket, upto): (Bucket, Position),
+        after: Option<&[u8]>,
+        committed: &[u64],
+    ) -> Result<(Vec<StoredRow>, Option<Vec<u8>>)> {
+        let rows = match committed {
+            [] => Vec::new(),
+            _ => self.two_phase_rows_in(snapshot, bucket, upto).await?,
+        };
+        let intents = Vec::from_iter(rows.into_iter().filter_map(|row| match row {
+            Row::Intent(id, intent) => intent.filter(|_| committed.contains(&id)),
+            Row::Decision(..) => None,
+        }));
+        StoredBucket::open(snapshot, bucket).await?.page(upto, after, &intents).await
+    }
+
+    /// Returns whether a snapshot under `layout` may have intents.
+    pub(crate) fn may_have_intents(&self, layout: &Layout) -> bool {
+        self.driver.has_two_phase.load(Ordering::SeqCst) && layout.level() >= Level::V5
+    }
+
+    /// Reads a bucket's intents and decisions in a snapshot as of entry `upto`.
+    pub(crate) async fn two_phase_rows_in(
+        &self,
         snapshot: &EngineSnapshot,
         bucket: Bucket,
         upto: Position,
-        after: Option<&[u8]>,
-    ) -> Result<(Vec<StoredRow>, Option<Vec<u8>>)> {
-        StoredBucket::open(snapshot, bucket).await?.page(upto, after).await
+    ) -> Result<Vec<Row>> {
+        let log = self.driver.change_log(bucket)?;
+        StoredBucket::open(snapshot, bucket).await?.two_phase_rows(upto, &log).await
     }
 }
 
@@ -63,17 +93,37 @@ impl<'a> StoredBucket<'a> {
         last.map_or(Ok(self.head.floor), |row| position(&row.value))
     }
 
+    async fn two_phase_rows(&self, upto: Position, log: &[u8]) -> Result<Vec<Row>> {
+        let Unapplied { rows: changed, is_flushed } = self.unapplied(upto, None).await?;
+        let [start, end] = [KEYS.start, KEYS.end]
+            .map(|key| rows::key(self.bucket, self.head.generation, log, &key));
+        let inner = rows::inner(&start).to_vec()..rows::inner(&end).to_vec();
+        let range = (Bound::Included(start), Bound::Excluded(end));
+        let wanted = if is_flushed { 0 } else { usize::MAX };
+        let stored = self.snapshot.scan(range, Order::Ascending, wanted, usize::MAX).await?;
+        let mut all: BTreeMap<_, _> =
+            stored.into_iter().map(|row| (rows::inner(&row.key).to_vec(), row.value)).collect();
+        all.extend(changed.into_iter().filter(|(key, _)| inner.contains(key)));
+        let mut decoded = Vec::new();
+        for (key, envelope) in all.iter().filter(|(_, envelope)| !envelope.is_empty()) {
+            let (key, value) = (stored_key::decode(key)?.1, Envelope::decode(envelope)?.payload);
+            decoded.extend(Row::decode(log, key.clustering(), Some(value))?);
+        }
+        Ok(decoded)
+    }
+
     async fn page(
         &self,
         upto: Position,
         after: Option<&[u8]>,
+        committed: &[Intent],
     ) -> Result<(Vec<StoredRow>, Option<Vec<u8>>)> {
-        if !self.can_serve(upto).await? {
-            return Err(error::unavailable(
-                "its snapshot has a different state of the bucket's log",
-            ));
+        let Unapplied { rows: mut changed, is_flushed } = self.unapplied(upto, after).await?;
+        for entity in committed.iter().flat_map(|intent| &intent.entities) {
+            let written =
+                entity.rows().map(|(key, value)| rows::inner_row(&entity.name.0, key, value));
+            changed.extend(written.filter(|(key, _)| after.is_none_or(|after| **key > *after)));
         }
-        let Unapplied { rows: changed, is_flushed } = self.unapplied(upto.seq, after).await?;
         let range = rows::bucket_range(self.bucket, self.head.generation, after);
         let wanted = if is_flushed { 0 } else { PAGE_ROWS };
         let stored = self.snapshot.scan(range, Order::Ascending, wanted, PAGE_BYTES).await?;
@@ -113,8 +163,13 @@ impl<'a> StoredBucket<'a> {
     }
 
     /// Returns the effect of the entries up to `upto` on the rows after the key `after`.
-    async fn unapplied(&self, upto: u64, after: Option<&[u8]>) -> Result<Unapplied> {
-        let (mut unapplied, mut applied) = (Unapplied::default(), self.head.commit);
+    async fn unapplied(&self, upto: Position, after: Option<&[u8]>) -> Result<Unapplied> {
+        if !self.can_serve(upto).await? {
+            return Err(error::unavailable(
+                "its snapshot has a different state of the bucket's log",
+            ));
+        }
+        let (mut unapplied, mut applied, upto) = (Unapplied::default(), self.head.commit, upto.seq);
         while applied < upto {
             let (start, _) = format::entries_after(self.bucket, applied);
             let range = (start, Bound::Included(format::entry_key(self.bucket, upto).to_vec()));
@@ -159,8 +214,6 @@ fn position(entry: &[u8]) -> Result<Position> {
 #[cfg(test)]
 mod tests {
     use kvs_core::engine::WriteSet;
-    use kvs_core::format::envelope::Envelope;
-    use kvs_core::format::stored_key;
     use kvs_core::{Batch, Store};
 
     use super::*;
@@ -195,7 +248,7 @@ mod tests {
     async fn pages(stored: &StoredBucket<'_>, upto: Position) -> Result<Vec<String>> {
         let (mut pages, mut after) = (Vec::new(), None);
         loop {
-            let (rows, next) = stored.page(upto, after.as_deref()).await?;
+            let (rows, next) = stored.page(upto, after.as_deref(), &[]).await?;
             let rows = rows.iter().flat_map(|row| {
                 let name = stored_key::decode(&row.key).unwrap().1.clustering()[0];
                 [name, Envelope::decode(&row.value).unwrap().payload[0]].map(char::from)

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvs_core::entity::changelog;
+use kvs_core::internal::two_phase;
 use kvs_core::limits;
 use kvs_core::store::Priority;
 use kvs_core::{Batch, DbaError, Op, Result};
@@ -300,6 +302,15 @@ impl<'a> Part<'a> {
     /// Returns the entity's name.
     pub fn entity(self) -> Result<&'a [u8]> {
         Ok(self.split()?.0)
+    }
+
+    /// Returns whether these writes to `name` have an intent or a decision. Other buckets rely on those, so no power failure may undo
+    /// them.
+    pub(crate) fn needs_sync(self, name: &[u8]) -> bool {
+        let mut is_found = false;
+        changelog::is_name(name)
+            && (self.for_each(|key, _| is_found |= two_phase::Row::is_key(name, key)).is_err()
+                || is_found)
     }
 
     /// Returns the entity's name and the encoded rows.

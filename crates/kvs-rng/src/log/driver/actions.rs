@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kvs_core::StoredRow;
+use kvs_core::internal::simulated::Safeguard;
 use tokio::time::Instant;
 
 use super::Driver;
@@ -103,7 +104,7 @@ impl Driver {
         state: &mut State,
         number: u64,
         changes: core::Changes<Writes>,
-        sync: bool,
+        mut sync: bool,
         page: Vec<StoredRow>,
     ) {
         if changes.trim.is_some() {
@@ -136,6 +137,8 @@ impl Driver {
             state.retained.release(install.position.seq);
             state.checkpoint = Checkpoint::default();
             state.usage.trim(&self.buckets.usage, u64::MAX);
+            // The snapshot may have intents and decisions.
+            sync |= self.enforces_intents();
         }
         if let Some(after) = changes.cut_after {
             cut = Some((after, state.last.max(cut.map_or(0, |(_, last)| last))));
@@ -148,8 +151,12 @@ impl Driver {
         for entry in &changes.append {
             let seq = entry.position.seq;
             for part in entry.payload.iter().flat_map(Writes::parts) {
-                part.entity().map_or_else(|_| cache.forget_all(), |name| cache.forget(name));
+                let name = part.entity().inspect_err(|_| cache.forget_all()).unwrap_or_default();
+                cache.forget(name);
+                sync |= part.needs_sync(name) && Safeguard::SyncedSteps.is_on();
             }
+            // An owner's first entry decides the fate of its predecessor's intents and decisions.
+            sync |= entry.payload.is_none() && self.enforces_intents();
             if let Some(stamp_ms) = entry.payload.as_ref().and_then(Writes::stamp_ms) {
                 self.stamps.observe(stamp_ms);
             }

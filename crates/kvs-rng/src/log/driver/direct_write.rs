@@ -23,7 +23,10 @@ impl Driver {
             && !self.is_standby()
             && state.may_skip_log()
             && state.core.commits_by_writing()
-            && state.batch.as_ref().is_some_and(|batch| (1..=BYTES_MAX).contains(&batch.bytes))
+            && state
+                .batch
+                .as_ref()
+                .is_some_and(|it| (1..=BYTES_MAX).contains(&it.bytes) && !it.needs_sync)
             && [bucket.now().applied, state.head.commit] == [state.core.log().commit; 2]
     }
 

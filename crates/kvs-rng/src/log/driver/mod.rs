@@ -14,6 +14,7 @@ mod snapshots;
 mod sweep;
 mod trim;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -28,6 +29,7 @@ use tokio::sync::Notify;
 
 use super::bucket::{BucketLog, NodeUsage, Spare, State};
 use super::bucket_map::BucketMap;
+use super::change_log_names::ChangeLogNames;
 use super::core::{Action, Core, Event, Limits, Violation, ensure};
 use super::counters::Counters;
 use super::disk::writes::Writes;
@@ -43,6 +45,7 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};
 use crate::peers::{Layouts, Peers};
+use crate::rare_cell::RareCell;
 use crate::throttle::Throttle;
 use buckets::{Buckets, CACHED_BYTES_MAX, voters};
 use dispatch::Dispatch;
@@ -74,6 +77,11 @@ pub(crate) struct Driver {
     pub(crate) notifier: Notifier,
     pub(crate) watches: Watches,
     pub(crate) builds: RecentBuilds,
+    pub(crate) change_logs: ChangeLogNames,
+    /// Whether the node takes part in transactions across buckets.
+    pub(crate) has_two_phase: AtomicBool,
+    /// The buckets in which this node may own intents or decisions.
+    pub(crate) unresolved: RareCell<BTreeSet<Bucket>>,
     schedules: Schedules,
     dispatch: Dispatch,
     retention: Retention,
@@ -155,6 +163,9 @@ impl Driver {
             space: DiskSpace::new(store),
             buckets,
             writer,
+            change_logs: ChangeLogNames::default(),
+            has_two_phase: AtomicBool::new(false),
+            unresolved: RareCell::default(),
             schedules: Schedules::default(),
             dispatch: Dispatch::new(lanes),
             retention: Retention::new(store),
@@ -166,8 +177,15 @@ impl Driver {
         })
     }
 
-    fn is_standby(&self) -> bool {
+    pub(crate) fn is_standby(&self) -> bool {
         self.is_standby.load(Ordering::Relaxed)
+    }
+
+    /// Returns the name of a bucket's change log.
+    pub(crate) fn change_log(&self, id: Bucket) -> Result<Arc<[u8]>> {
+        let logs = self.layouts.current().map(|it| self.change_logs.all(it.hashing()));
+        let log = logs.and_then(|logs| logs.get(id.0 as usize).cloned());
+        log.ok_or_else(|| error::unavailable("it doesn't know the bucket"))
     }
 
     /// Returns how long to wait now for something that gets `timeout` on an idle machine.

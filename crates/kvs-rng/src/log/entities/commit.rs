@@ -12,7 +12,7 @@ use kvs_core::{Batch, DbaError, Outcome, Result, Session};
 use tokio::time::{Instant, timeout_at};
 
 use super::counts::{counts_for, prepare_counts};
-use super::{CommandGuard, CommandSlot, UNCOMMITTED_BYTES_MAX, deposed, view};
+use super::{CommandGuard, CommandSlot, UNCOMMITTED_BYTES_MAX, deposed, intents, view};
 use crate::log::bucket::{BucketLog, Completion, State, Ticket};
 use crate::log::disk::writes::Writes;
 use crate::log::driver::{Driver, MAJORITY_TIMEOUT};
@@ -20,6 +20,7 @@ use crate::log::error;
 
 /// A command doesn't join a batch that it would take beyond this size.
 const BATCH_BYTES_MAX: usize = 256 << 10;
+const BACKLOG_FULL: &str = "too many bytes are waiting for a majority";
 
 /// The outcome of a submitted command.
 pub(super) type Commit = BoxFuture<'static, Result<()>>;
@@ -78,8 +79,11 @@ async fn prepare(
 ) -> Result<(usize, Priority)> {
     let size = Writes::size_bound(writes)?;
     let priority = writes.iter().map(|(_, batch)| batch.priority()).min();
+    let priority = priority.map(|it| if guard.is_resolution { Priority::Vital } else { it });
     if let Some(priority) = priority {
-        driver.participation.fences.check(writes)?;
+        if !guard.is_resolution {
+            driver.participation.fences.check(writes)?;
+        }
         driver.admit(&guard.bucket, size, priority).await?;
         guard.counts = prepare_counts(driver, Some(&guard.bucket), writes).await;
     }
@@ -116,6 +120,7 @@ fn join(
 ) -> Result<Commit> {
     let is_pipelined = guard.pending.is_some();
     let (bucket, is_write) = (&guard.bucket, !writes.is_empty());
+    let two_phase_rows = intents::rows_in(writes)?;
     let mut state = bucket.lock();
     let is_full = |bytes| bytes + size > BATCH_BYTES_MAX;
     if is_write && state.batch.as_ref().is_some_and(|it| it.bytes > 0 && is_full(it.bytes)) {
@@ -126,8 +131,8 @@ fn join(
     }
     let seen = state.last;
     if is_write {
-        let checked = driver.check_writer(guard.restore).and_then(|()| driver.stamps.check_time());
-        let checked = checked.and_then(|()| check_capacity(driver, &state, size));
+        let checked = check_write(driver, &guard, &state, size);
+        let checked = checked.and_then(|()| driver.check_intents(bucket, &two_phase_rows));
         checked.inspect_err(|_| guard.counts.cancel())?;
     } else if state.batch.is_none() && state.core.confirms_alone(seen) {
         driver.counters.confirmed();
@@ -142,6 +147,9 @@ fn join(
         .for_each(|(name, _)| driver.watches.changed(name));
     let ticket = state.join_batch(guard.epoch, writes, (size, priority));
     guard.counts.apply();
+    if !two_phase_rows.is_empty() {
+        driver.update_intents(bucket, &mut state, two_phase_rows);
+    }
     let unsealed = driver.joined(bucket, &mut state, is_pipelined, guard.lock.as_ref());
     let patience = state.read_patience();
     drop(state);
@@ -159,10 +167,25 @@ fn join(
     Ok(finish(pending, is_write, async move { joined.outcome().await }))
 }
 
+/// Fails if the ring or the bucket doesn't accept the command's write of `size` bytes now.
+fn check_write(driver: &Driver, guard: &CommandGuard, state: &State, size: usize) -> Result<()> {
+    if !guard.is_resolution {
+        driver.check_writer(guard.restore)?;
+        driver.check_promotion(guard.ignores_intents)?;
+        driver.stamps.check_time()?;
+        return check_capacity(driver, state, size);
+    }
+    if driver.layouts.current().is_some_and(|layout| layout.is_standby()) {
+        return Err(DbaError::Standby);
+    }
+    driver.stamps.check_time()?;
+    state.core.has_room().then_some(()).ok_or_else(|| error::busy(BACKLOG_FULL))
+}
+
 /// Applies backpressure: rejects a write of `size` bytes if too much is queued before it.
 pub(super) fn check_capacity(driver: &Driver, state: &State, size: usize) -> Result<()> {
     if state.bytes > 0 && state.bytes + size > UNCOMMITTED_BYTES_MAX || !state.core.has_room() {
-        return Err(error::busy("too many bytes are waiting for a majority"));
+        return Err(error::busy(BACKLOG_FULL));
     }
     // A definite rejection is more useful than a write that times out and is applied later.
     if state.longest_wait() > driver.stretch(MAJORITY_TIMEOUT) {

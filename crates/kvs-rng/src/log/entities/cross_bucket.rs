@@ -32,6 +32,10 @@ pub(super) struct Participant {
 }
 
 impl Participant {
+    pub(super) fn owned(&self) -> (&Arc<BucketLog>, Epoch) {
+        (&self.bucket, self.epoch)
+    }
+
     /// Returns whether the transaction's reads from this bucket are still valid.
     fn is_valid(&self, state: &State) -> bool {
         self.bucket.is_valid(state, self.epoch, self.applied)
@@ -83,6 +87,7 @@ impl Entities {
             let _slot = CommandSlot::new(&bucket)?;
             let epoch = self.driver.own(&mut bucket, &name, until).await?;
             let applied = bucket.now().applied;
+            self.driver.load_intents(&bucket, epoch).await?;
             participants.push(Participant { bucket, epoch, applied, _slot });
         }
         Ok(participants)
@@ -118,6 +123,7 @@ impl Entities {
             lock,
             other_locks,
             participants,
+            ignores_intents,
             ..
         } = guard;
         let first = Participant { bucket, epoch, applied, _slot: slot };
@@ -148,7 +154,7 @@ impl Entities {
         }
         self.driver.participation.fences.check(writes)?;
         let counts = prepare_counts(&self.driver, None, writes).await;
-        let outcomes = self.submit_atomically(&parts, payloads, counts)?;
+        let outcomes = self.submit_atomically(&parts, payloads, counts, ignores_intents)?;
         writes.iter().for_each(|(name, _)| self.driver.watches.changed(name));
         drop((lock, other_locks));
         finish(pending, true, async move {
@@ -193,9 +199,11 @@ impl Entities {
         parts: &BTreeMap<Bucket, Participant>,
         payloads: BTreeMap<Bucket, Writes>,
         counts: PendingCounts,
+        ignores_intents: bool,
     ) -> Result<Vec<Arc<Ticket>>> {
         let mut states: Vec<_> = parts.values().map(|part| (part, part.bucket.lock())).collect();
         self.driver.check_writes()?;
+        self.driver.check_promotion(ignores_intents)?;
         self.driver.stamps.check_time()?;
         for ((part, state), payload) in states.iter_mut().zip(payloads.values()) {
             self.driver.seal(&part.bucket, state);

@@ -5,8 +5,10 @@
 //!
 //! A flush takes no entity's lock. Instead the owner fences commands: new ones wait until the flush is applied, and
 //! those that began before that are refused as not applied, because they may have read rows that are gone.
+//! It waits for the bucket's intents, and keeps its decisions, which other buckets may still need.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use kvs_core::entity::Place;
 use kvs_core::{CallOptions, Order, Outcome, Result};
@@ -14,6 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::commit::{await_outcome, check_capacity};
 use super::{Entities, view};
+use crate::hash::Bucket;
 use crate::log::bucket::{BucketLog, Role, State};
 use crate::log::core::Event;
 use crate::log::disk::rows;
@@ -39,8 +42,10 @@ impl Entities {
     pub(super) async fn flush_bucket(&self, name: &[u8], options: &CallOptions) -> Result<()> {
         let until = self.until(options)?;
         let mut bucket = self.driver.bucket_of(name).await?;
+        let _no_new_intents = bucket.flushes.clone();
         let is_empty = self.is_empty(&bucket, until).await?;
         let epoch = self.driver.own(&mut bucket, name, until).await?;
+        self.driver.await_intents((&bucket, epoch), |_| true, until).await?;
         if !is_empty {
             self.append(&bucket, epoch, Writes::flush(), options.restore, until).await?;
         }
@@ -63,16 +68,33 @@ impl Entities {
         Ok(first.is_empty() && bucket.now().generation == generation)
     }
 
+    /// Adds the bucket's decisions to a `flush`.
+    fn with_decisions(&self, flush: Writes, id: Bucket, state: &State) -> Result<Writes> {
+        let table = &state.intents;
+        if !self.driver.enforces_intents() {
+            return Ok(flush);
+        }
+        if table.has_intents() || !state.core.serving().is_some_and(|it| table.is_loaded(it)) {
+            return Err(error::lost(Outcome::NotApplied));
+        }
+        match table.is_empty() {
+            true => Ok(flush),
+            false => Writes::flush_to(&[(self.driver.change_log(id)?, table.decision_rows()?)]),
+        }
+    }
+
     /// Commits an entry that belongs to no command. If it is a flush, also waits until it is applied.
     pub(super) async fn append(
         &self,
         bucket: &Arc<BucketLog>,
         epoch: Epoch,
-        writes: Writes,
+        mut writes: Writes,
         restore: Option<u64>,
         until: Instant,
     ) -> Result<()> {
         let is_flush = writes.is_flush();
+        // A standby's flush has its own rows, and the primary has kept the decisions among them.
+        let is_shipped = is_flush && writes.parts().next().is_some();
         let (seq, outcome) = {
             let mut state = bucket.lock();
             self.driver.seal(bucket, &mut state);
@@ -81,6 +103,9 @@ impl Entities {
             }
             self.driver.check_writer(restore)?;
             self.driver.stamps.check_time()?;
+            if is_flush && !is_shipped {
+                writes = self.with_decisions(writes, bucket.id, &state)?;
+            }
             let writes = writes.stamped(self.driver.stamp());
             check_capacity(&self.driver, &state, writes.size())?;
             let (before, (ticket, outcome)) = (state.last, state.wait(writes.size()));
@@ -89,6 +114,10 @@ impl Entities {
             if is_flush && state.last > before && matches!(bucket.now().role, Role::Serving { .. })
             {
                 bucket.set_role(Role::Serving { epoch, ready: state.last });
+                if is_shipped {
+                    bucket.no_intents_in.store(0, Ordering::SeqCst);
+                    state.intents.unload();
+                }
             }
             (state.last, outcome)
         };

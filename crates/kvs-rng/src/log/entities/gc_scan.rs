@@ -6,8 +6,8 @@ use kvs_core::entity::{Place, Survey, changelog};
 use kvs_core::{Order, Result, Scan};
 use tokio::time::Instant;
 
-use super::COMMAND_TIMEOUT;
 use super::names::name_in;
+use super::{COMMAND_TIMEOUT, intents};
 use crate::hash::Bucket;
 use crate::layout::Layout;
 use crate::log::bucket::Role;
@@ -42,20 +42,26 @@ impl Driver {
         Ok(Survey::default())
     }
 
-    /// Returns whether the change log `log` may have timers. If so, this node becomes the bucket's owner or fails.
+    /// Returns whether the change log `log` may have timers, intents or decisions. If so, this node becomes the bucket's owner or fails.
     pub(super) async fn open_timers(self: &Arc<Self>, log: &[u8]) -> Result<bool> {
         let Some(id) = self.layouts.current().map(|it| it.bucket_of(log)) else { return Ok(false) };
         if !self.serves(id) {
             let Some(head) = format::head(&self.rows, id).await? else { return Ok(false) };
-            let first = Scan::prefix([changelog::TIMERS]).limit(1);
-            let timers =
-                rows::scan(&self.rows, &*self.env.clock, id, head.generation, log, &first).await?;
-            if timers.is_empty() && !self.has_orphaned_entries(id, &head).await? {
+            let has_any = async |scan: Scan| {
+                let (clock, first) = (&*self.env.clock, scan.limit(1));
+                let page = rows::scan(&self.rows, clock, id, head.generation, log, &first).await;
+                page.map(|page| !page.is_empty())
+            };
+            let has_work = has_any(Scan::prefix([changelog::TIMERS])).await?
+                || self.enforces_intents() && has_any(intents::scan()).await?;
+            if !has_work && !self.has_orphaned_entries(id, &head).await? {
                 return Ok(false);
             }
         }
-        self.own(&mut self.bucket(id).await?, log, Instant::now() + self.stretch(COMMAND_TIMEOUT))
-            .await?;
+        let mut bucket = self.bucket(id).await?;
+        let until = Instant::now() + self.stretch(COMMAND_TIMEOUT);
+        let epoch = self.own(&mut bucket, log, until).await?;
+        self.load_intents(&bucket, epoch).await?;
         Ok(true)
     }
 

@@ -12,6 +12,7 @@ mod cross_bucket;
 mod deposed;
 mod flush;
 mod gc_scan;
+mod intents;
 mod join_warning;
 mod mirror;
 mod names;
@@ -33,6 +34,7 @@ use kvs_core::entity::operation::Since;
 use kvs_core::entity::{
     Begun, Changes, Held, PendingCommits, Prefetch, Turn, View, capability, history,
 };
+use kvs_core::internal::two_phase::TwoPhase;
 use kvs_core::internal::{IMPORT_JOB, IMPORT_PREFIX, PULL_JOB, RecentBuilds};
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
@@ -47,7 +49,6 @@ use crate::log::bucket::BucketLog;
 use crate::log::driver::Driver;
 use crate::log::entry::Epoch;
 use crate::log::error;
-use change_log::ChangeLogNames;
 use commit::{commit, commit_one};
 use counts::PendingCounts;
 use cross_bucket::Participant;
@@ -71,7 +72,6 @@ const OWNER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Clone)]
 pub struct Entities {
     driver: Arc<Driver>,
-    change_logs: Arc<ChangeLogNames>,
     pub(super) join_warning: Arc<join_warning::JoinWarning>,
 }
 
@@ -98,34 +98,10 @@ struct CommandGuard {
     participants: Vec<Participant>,
     /// Keeps the bucket from being handed over during a transaction.
     _transaction: Option<Arc<()>>,
-}
-
-impl CommandGuard {
-    /// Creates the guard for a single entity.
-    fn new(
-        (bucket, epoch): (Arc<BucketLog>, Epoch),
-        slot: CommandSlot,
-        lock: Option<Held>,
-        until: Instant,
-        options: &CallOptions,
-    ) -> Self {
-        Self {
-            applied: bucket.now().applied,
-            bucket,
-            epoch,
-            until,
-            session: options.session.clone(),
-            restore: options.restore,
-            // A command with an id must know whether the result that it finds is committed.
-            pending: options.pending.clone().filter(|_| options.command.is_none()),
-            slot,
-            counts: PendingCounts::default(),
-            lock,
-            other_locks: Vec::new(),
-            participants: Vec::new(),
-            _transaction: None,
-        }
-    }
+    /// Whether the command [resolves](TwoPhase::begin_resolution) an intent or a decision.
+    is_resolution: bool,
+    /// Whether the node enforced no intents when the command began.
+    ignores_intents: bool,
 }
 
 /// Counts a command against its bucket's [`COMMANDS_MAX`] until dropped.
@@ -139,6 +115,12 @@ impl CommandSlot {
         } else {
             Err(error::busy("too many commands are queued"))
         }
+    }
+
+    /// Takes a slot for a command that the queued ones may be waiting for.
+    fn unlimited(bucket: &Arc<BucketLog>) -> Self {
+        bucket.commands.fetch_add(1, Ordering::Relaxed);
+        Self(bucket.clone())
     }
 }
 
@@ -155,7 +137,7 @@ fn timed_out() -> DbaError {
 
 impl Entities {
     pub(crate) fn new(driver: Arc<Driver>) -> Self {
-        Self { driver, change_logs: Arc::default(), join_warning: Arc::default() }
+        Self { driver, join_warning: Arc::default() }
     }
 
     /// Returns the deadline of a call that starts now.
@@ -165,6 +147,35 @@ impl Entities {
             return Err(timed_out());
         }
         Ok(Instant::now() + wait.min(Duration::from_secs(24 * 3600)))
+    }
+
+    /// Creates the guard for a single entity. Look for intents only afterwards.
+    fn guard(
+        &self,
+        (bucket, epoch): (Arc<BucketLog>, Epoch),
+        slot: CommandSlot,
+        lock: Option<Held>,
+        until: Instant,
+        options: &CallOptions,
+    ) -> CommandGuard {
+        CommandGuard {
+            applied: bucket.now().applied,
+            bucket,
+            epoch,
+            until,
+            session: options.session.clone(),
+            restore: options.restore,
+            // A command with an id must know whether the result that it finds is committed.
+            pending: options.pending.clone().filter(|_| options.command.is_none()),
+            slot,
+            counts: PendingCounts::default(),
+            lock,
+            other_locks: Vec::new(),
+            participants: Vec::new(),
+            _transaction: None,
+            is_resolution: false,
+            ignores_intents: !self.driver.enforces_intents(),
+        }
     }
 
     /// Checks that a command may read an entity. A load that begins later waits for the command's lock, or invalidates the guard
@@ -211,6 +222,20 @@ impl Entities {
         }
     }
 
+    /// Locks `names` in the order of all transactions: by bucket, and then by name.
+    async fn lock_all(&self, names: &BTreeSet<Arc<[u8]>>, spans_buckets: bool) -> Vec<Held> {
+        let locks = &self.driver.buckets.locks;
+        let Some(layout) = self.driver.layouts.current().filter(|_| spans_buckets) else {
+            return locks.lock_all(names).await;
+        };
+        let (mut ordered, mut held) = (Vec::from_iter(names), Vec::with_capacity(names.len()));
+        ordered.sort_by_cached_key(|name| layout.bucket_of(name));
+        for name in ordered {
+            held.push(locks.lock(name).await);
+        }
+        held
+    }
+
     /// Starts a command without waiting, if this node is the owner. Only a query through a view needs no lock.
     fn try_start(&self, name: &Arc<[u8]>, options: &CallOptions, is_locking: bool) -> Option<Turn> {
         let is_checked = self.driver.participation.clock.is_open();
@@ -221,7 +246,8 @@ impl Entities {
         let (bucket, epoch) = self.driver.owned(name)?;
         let (until, slot) = (self.until(options).ok()?, CommandSlot::new(&bucket).ok()?);
         let lock = if is_locking { Some(self.try_lock(name, options)?) } else { None };
-        let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
+        let guard = self.guard((bucket, epoch), slot, lock, until, options);
+        self.driver.has_no_intent(&guard.bucket, name).then_some(())?;
         self.admit_read(name, &guard).ok()?;
         Some(Turn::new(name.clone(), None, guard))
     }
@@ -238,7 +264,10 @@ impl Entities {
             history::record_among(&self.tail(), &name, id, result, &mut writes).await?;
         }
         writes.retain(|(_, batch)| !batch.is_empty());
-        check_transaction(&writes)?;
+        // The transaction of a finish has committed, and its prepare has checked the limits.
+        if !guard.is_resolution {
+            check_transaction(&writes)?;
+        }
         if !guard.participants.is_empty() {
             return Box::pin(self.append_cross_bucket(*guard, &writes)).await;
         }
@@ -304,12 +333,17 @@ impl EntityStore for Entities {
             Some(lock) => lock,
             None => {
                 let locking = unconstrained(self.driver.buckets.locks.lock(&name));
-                Self::await_lock(&bucket, locking, until).await?
+                let locked = Self::await_lock(&bucket, locking, until).await;
+                locked.map_err(|error| self.driver.explain(&bucket, &name, error))?
             }
         };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
         self.driver.participation.clock.pass(until).await?;
-        let guard = CommandGuard::new((bucket, epoch), slot, Some(lock), until, options);
+        let guard = self.guard((bucket, epoch), slot, Some(lock), until, options);
+        if self.driver.is_prepared(&guard.bucket, epoch, &name) {
+            let owned = (&guard.bucket, epoch);
+            Box::pin(self.driver.await_intents(owned, |it| *it == *name, until)).await?;
+        }
         self.admit_read(&name, &guard)?;
         match options.command {
             Some(_) => Box::pin(self.start_command(name, guard, options)).await,
@@ -402,6 +436,10 @@ impl EntityStore for Entities {
     fn as_cluster(&self) -> Option<&dyn capability::Cluster> {
         Some(self)
     }
+
+    fn as_two_phase(&self) -> Option<&dyn TwoPhase> {
+        Some(self)
+    }
 }
 
 #[async_trait]
@@ -417,8 +455,10 @@ impl capability::Transactions for Entities {
         let slot = CommandSlot::new(&bucket)?;
         // Locks are taken in order, so release any that the pipeline's previous command has left.
         drop(options.pending.as_ref().and_then(|pending| pending.take_lock(&name)));
-        let locking = self.driver.buckets.locks.lock_all(&names);
-        let mut other_locks = Self::await_lock(&bucket, locking, until).await?;
+        let locking = self.lock_all(&names, !other_buckets.is_empty());
+        let locked = Self::await_lock(&bucket, locking, until).await;
+        let explain = |error, name: &Arc<[u8]>| self.driver.explain(&bucket, name, error);
+        let mut other_locks = locked.map_err(|error| names.iter().fold(error, explain))?;
         let Some(lock) = other_locks.pop() else { return Err(timed_out()) };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
         self.driver.participation.clock.pass(until).await?;
@@ -433,8 +473,12 @@ impl capability::Transactions for Entities {
             },
             participants,
             _transaction: Some(bucket.transactions.clone()),
-            ..CommandGuard::new((bucket, epoch), slot, Some(lock), until, options)
+            ..self.guard((bucket, epoch), slot, Some(lock), until, options)
         };
+        let others = guard.participants.iter().map(Participant::owned);
+        for owned in others.chain([(&guard.bucket, epoch)]) {
+            self.driver.await_intents(owned, |name| names.contains(name), until).await?;
+        }
         names.iter().try_for_each(|name| self.admit_read(name, &guard))?;
         self.start_command(name, guard, options).await
     }
@@ -445,6 +489,11 @@ impl capability::Transactions for Entities {
         let Some(guard) = turn.hold_mut().downcast_mut::<CommandGuard>() else { return Ok(false) };
         self.add_participants(guard, &names).await?;
         let Some(lock) = self.driver.buckets.locks.try_lock(name) else { return Ok(false) };
+        let owned = guard.participants.iter().map(Participant::owned);
+        let mut owned = owned.chain([(&guard.bucket, guard.epoch)]);
+        if owned.any(|(bucket, epoch)| self.driver.is_prepared(bucket, epoch, name)) {
+            return Ok(false);
+        }
         self.admit_read(name, guard)?;
         guard.other_locks.push(lock);
         Ok(true)

@@ -123,7 +123,8 @@ impl Driver {
             return Err(error::not_owner(NAME, self.likely_owner(id)));
         }
         let mut bucket = self.bucket(id).await?;
-        self.own(&mut bucket, NAME, until).await?;
+        let epoch = self.own(&mut bucket, NAME, until).await?;
+        self.await_intents((&bucket, epoch), |name| name.starts_with(prefix), until).await?;
         let timed_out = |_elapsed| {
             let voters = bucket.lock().voters.all().len();
             error::no_majority(voters, "names", Outcome::NotApplied)

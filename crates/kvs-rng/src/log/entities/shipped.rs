@@ -59,10 +59,7 @@ impl Entities {
         step: &Step,
         options: &CallOptions,
     ) -> Result<Applied> {
-        let layout = self.driver.layouts.current();
-        let log = layout
-            .and_then(|it| self.change_logs.all(it.hashing()).get(bucket.0 as usize).cloned());
-        let log = log.ok_or_else(|| error::unavailable("it doesn't know the bucket"))?;
+        let log = self.driver.change_log(bucket)?;
         let (mut merged, position) = (merge(&step.writes)?, format::encode(WHAT, &step.position)?);
         merged.entry(&log).or_default().insert(&changelog::APPLIED, Some(&position));
         let mut writes = batches(merged, step.writes.iter().all(Writes::makes_room));

@@ -268,6 +268,9 @@ impl CountedRows for TailRows {
 
     /// Never waits, because a local read must not queue behind commands or open transactions.
     async fn lock_to_load(&self, name: &Arc<[u8]>, _: &CallOptions) -> Result<Option<Held>> {
-        Ok(self.driver.buckets.locks.try_lock(name))
+        let lock = self.driver.buckets.locks.try_lock(name);
+        // A finish writes without the lock.
+        let bucket = self.bucket.clone().or_else(|| open_bucket(&self.driver, name));
+        Ok(lock.filter(|_| bucket.is_some_and(|it| self.driver.has_no_intent(&it, name))))
     }
 }

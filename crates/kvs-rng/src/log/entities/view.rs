@@ -35,13 +35,22 @@ pub(crate) fn advance(session: &Session, bucket: Bucket, seq: u64) {
     session.advance(bucket.0, &seq.to_be_bytes());
 }
 
+/// Returns whether every acknowledged write to the entity `name` is committed here. That needs a single voter.
+fn has_all_writes(driver: &Driver, bucket: &BucketLog, name: &[u8]) -> bool {
+    bucket.serves_alone() && driver.has_no_intent(bucket, name)
+}
+
 /// Returns the commit index that a replica needs for a read with these options, or `None` if the read must go to the
 /// owner.
-fn at_least(options: &CallOptions, bucket: &BucketLog) -> Option<u64> {
+fn at_least(
+    driver: &Driver,
+    bucket: &BucketLog,
+    name: &[u8],
+    options: &CallOptions,
+) -> Option<u64> {
     match (options.consistency, &options.session) {
         (Consistency::Eventual, _) => Some(0),
-        // With a single voter, every acknowledged write is committed here.
-        _ if bucket.serves_alone() => Some(0),
+        _ if has_all_writes(driver, bucket, name) => Some(0),
         (Consistency::Session, Some(session)) => match session.reached(bucket.id.0) {
             Reached::Nothing => Some(0),
             Reached::Position(position) => Some(u64::from_be_bytes(position.try_into().ok()?)),
@@ -64,7 +73,7 @@ pub(crate) async fn begin(
         // A new replica may lack the data from before it joined.
         return Ok(None);
     }
-    let Some(at_least) = at_least(options, &bucket) else { return Ok(None) };
+    let Some(at_least) = at_least(driver, &bucket, name, options) else { return Ok(None) };
     if let Some(view) = of_tail(driver, &bucket, name, at_least, options) {
         return Ok(Some(view));
     }
@@ -145,7 +154,7 @@ pub(crate) async fn header(
     options: &CallOptions,
 ) -> Result<Option<Option<Vec<u8>>>> {
     let Ok(bucket) = driver.bucket_of(name).await else { return Ok(None) };
-    if !bucket.serves_alone() {
+    if !has_all_writes(driver, &bucket, name) {
         return Ok(None);
     }
     let header = match driver.buckets.cache.get(name) {
@@ -172,7 +181,8 @@ pub(crate) fn try_header(
     name: &[u8],
     options: &CallOptions,
 ) -> Option<Option<Vec<u8>>> {
-    let (bucket, _) = driver.owned(name).filter(|(bucket, _)| bucket.serves_alone())?;
+    let (bucket, _) =
+        driver.owned(name).filter(|(bucket, _)| has_all_writes(driver, bucket, name))?;
     Some(seen(driver, &bucket, driver.buckets.cache.get(name)?, options))
 }
 

@@ -38,10 +38,16 @@ impl Fences {
 
     /// Fails if `writes` change a fenced entity.
     pub(crate) fn check(&self, writes: &[(Arc<[u8]>, Batch)]) -> Result<()> {
+        let changed = writes.iter().filter(|(_, batch)| batch.is_change());
+        self.check_names(changed.map(|(name, _)| &**name))
+    }
+
+    /// Fails if one of these entities is fenced.
+    pub(crate) fn check_names<'a>(&self, mut names: impl Iterator<Item = &'a [u8]>) -> Result<()> {
         let Some(mut fences) = self.0.lock_if_set() else { return Ok(()) };
         let now = Instant::now();
         fences.retain(|_, (_, until)| *until > now);
-        if writes.iter().any(|(name, batch)| batch.is_change() && fences.contains_key(name)) {
+        if names.any(|name| fences.contains_key(name)) {
             return Err(DbaError::Fenced);
         }
         Ok(())

@@ -16,6 +16,7 @@ mod entity_snapshots;
 mod flush;
 mod freeze;
 mod idle;
+mod intents;
 mod lag;
 mod lanes;
 mod leases;

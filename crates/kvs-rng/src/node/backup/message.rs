@@ -27,11 +27,21 @@ pub(super) enum Request {
     Entities { id: u64, bucket: Bucket, upto: Position, after: Option<Bytes> },
     /// The replica's stored rows, after a record's stored key. Reply: [`Rows`].
     Records { id: u64, bucket: Bucket, after: Option<Bytes> },
+    /// The intents and decisions as of a log position. Reply: [`Summary`](super::verdicts::Summary).
+    TwoPhase { id: u64, bucket: Bucket, upto: Position },
+    /// Like `Entities`, with the rows of the intents of these branches.
+    WithIntents {
+        id: u64,
+        bucket: Bucket,
+        upto: Position,
+        after: Option<Bytes>,
+        committed: Vec<u64>,
+    },
 }
 
 impl Request {
     pub(super) fn reads_rows(&self) -> bool {
-        matches!(self, Self::Entities { .. } | Self::Records { .. })
+        matches!(self, Self::Entities { .. } | Self::Records { .. } | Self::WithIntents { .. })
     }
 }
 
@@ -47,6 +57,7 @@ pub(super) struct Rows {
 mod tests {
     use super::*;
     use crate::log::tails::Tail;
+    use crate::node::backup::verdicts::Summary;
     use crate::node::methods::encode;
 
     #[test]
@@ -67,11 +78,18 @@ mod tests {
                 [&[1, 7, 7, 3][..], &start, &[0]].concat(),
             ),
             (Request::Records { id, bucket, after: key() }, vec![1, 8, 7, 3, 1, 1, b'k']),
+            (Request::TwoPhase { id, bucket, upto }, [&[1, 9, 7, 3][..], &start].concat()),
+            (
+                Request::WithIntents { id, bucket, upto, after: None, committed: vec![5] },
+                [&[1, 10, 7, 3][..], &start, &[0, 1, 5]].concat(),
+            ),
         ] {
             assert_eq!(encode(&request).unwrap(), bytes, "{request:?}");
         }
         let tail = Tail { position: upto, is_in_doubt: true };
         assert_eq!(encode(&tail).unwrap(), [&[1][..], &start, &[1]].concat());
+        let summary = Summary { homes: [bucket].into(), decided: vec![(bucket, 5)] };
+        assert_eq!(encode(&summary).unwrap(), [1, 1, 3, 1, 3, 5]);
         let rows = Rows { rows: vec![(Bytes(vec![4]), Bytes(vec![5]))], end: key() };
         assert_eq!(encode(&rows).unwrap(), [1, 1, 1, 4, 1, 5, 1, 1, b'k']);
     }

@@ -27,6 +27,7 @@ mod read;
 mod registry;
 mod serve;
 mod take;
+mod verdicts;
 
 use std::sync::Arc;
 use std::time::Duration;

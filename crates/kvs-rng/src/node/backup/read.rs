@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::message::{Request, Rows};
+use super::verdicts::{Summary, Verdicts};
 use super::{Snapshots, members, unavailable};
 use crate::bytes::Bytes;
 use crate::coordinator::Coordinator;
@@ -34,6 +35,8 @@ const LAST_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long one call skips empty buckets before it returns an empty page.
 const SKIP_MAX: Duration = Duration::from_millis(200);
 const CURSOR: &str = "cursor of a snapshot";
+/// The first byte of a cursor with [`Verdicts`]. Any other starts with 1, and nodes of all releases can continue it.
+const WITH_VERDICTS: u8 = 2;
 
 /// A reader's complete state. The reader keeps it between calls, so it can resume at any node.
 #[derive(Default, Serialize, Deserialize)]
@@ -59,6 +62,7 @@ struct Reader<'a> {
     id: u64,
     layout: &'a Layout,
     cursor: Cursor,
+    verdicts: Verdicts,
     /// The log positions that this call has chosen.
     chosen: Offsets,
 }
@@ -66,18 +70,18 @@ struct Reader<'a> {
 impl Snapshots {
     /// See [`Node::read_snapshot`](crate::node::Node::read_snapshot).
     pub(super) async fn read(&self, id: u64, cursor: &[u8]) -> Result<(SnapshotPage, Offsets)> {
-        let cursor = match cursor {
-            [] => Cursor::default(),
-            bytes => methods::decode(bytes).map_err(|error| DbaError::decode(CURSOR, error))?,
+        let decoded = match cursor {
+            [] => Ok(Default::default()),
+            [WITH_VERDICTS, bytes @ ..] => methods::decode(bytes),
+            bytes => methods::decode(bytes).map(|cursor| (cursor, Verdicts::default())),
         };
-        let layout = self.layout_of(id).await?;
-        let mut reader =
-            Reader { snapshots: self, id, layout: &layout, cursor, chosen: Offsets::default() };
+        let (cursor, verdicts) = decoded.map_err(|error| DbaError::decode(CURSOR, error))?;
+        let (layout, chosen) = (self.layout_of(id).await?, Offsets::default());
+        let mut reader = Reader { snapshots: self, id, layout: &layout, cursor, verdicts, chosen };
         let (mut page, until) = (SnapshotPage::default(), Instant::now() + SKIP_MAX);
         while reader.cursor.bucket < layout.hashing().buckets() {
             if !page.rows.is_empty() || Instant::now() >= until {
-                let next = methods::encode(&reader.cursor);
-                page.next = Some(next.map_err(|fault| DbaError::encode(CURSOR, fault.message))?);
+                page.next = Some(reader.encode_cursor()?);
                 break;
             }
             page.bucket = reader.cursor.bucket;
@@ -119,25 +123,26 @@ impl Reader<'_> {
         let after = self.cursor.after.take();
         match self.cursor.step {
             Step::ChoosePosition => {
-                let choose = |tails: &[(NodeId, Tail)]| lowest_complete(layout, bucket, tails);
-                // With more replies, a position can be chosen that more replicas hold.
-                let tails = self.gather(&Request::Tail { id, bucket }, |_| false, choose).await?;
-                self.cursor.step = Step::Entities(tails.1);
-                self.chosen.set(bucket, tails.1.into());
+                let upto = self.position_of(bucket).await?;
+                if self.snapshots.logs.may_have_intents(layout) {
+                    self.read_decisions(bucket, upto).await?;
+                }
+                self.cursor.step = Step::Entities(upto);
+                self.chosen.set(bucket, upto.into());
                 Ok(Vec::new())
             }
             Step::Entities(upto) => {
-                let request = Request::Entities { id, bucket, upto, after };
-                let any = |pages: &[(NodeId, Rows)]| (!pages.is_empty()).then_some(());
-                let (pages, ()) = self.gather(&request, |nodes| !nodes.is_empty(), any).await?;
-                let mut rows = Vec::new();
-                if let Some((_, page)) = pages.into_iter().next() {
-                    (rows, self.cursor.after) = (stored(page.rows).collect(), page.end);
-                }
+                let request = match self.verdicts.committed_in(bucket) {
+                    none if none.is_empty() => Request::Entities { id, bucket, upto, after },
+                    committed => Request::WithIntents { id, bucket, upto, after, committed },
+                };
+                let Rows { rows, end } = self.ask_any(bucket, &request).await?;
+                self.cursor.after = end;
                 if self.cursor.after.is_none() {
                     self.cursor.step = Step::Records;
+                    self.verdicts.forget_through(bucket);
                 }
-                Ok(rows)
+                Ok(stored(rows).collect())
             }
             Step::Records => {
                 let (records, end) = self.records(bucket, after).await?;
@@ -154,6 +159,56 @@ impl Reader<'_> {
         }
     }
 
+    fn encode_cursor(&self) -> Result<Vec<u8>> {
+        let encoded = if self.verdicts == Verdicts::default() {
+            methods::encode(&self.cursor)
+        } else {
+            let both = methods::encode(&(&self.cursor, &self.verdicts));
+            both.map(|bytes| [&[WITH_VERDICTS], bytes.as_slice()].concat())
+        };
+        encoded.map_err(|fault| DbaError::encode(CURSOR, fault.message))
+    }
+
+    /// Returns the position at which to read a bucket's log.
+    async fn position_of(&mut self, bucket: Bucket) -> Result<Position> {
+        if let Some(chosen) = self.verdicts.positions.get(&bucket) {
+            return Ok(*chosen);
+        }
+        let (layout, request) = (self.layout, Request::Tail { id: self.id, bucket });
+        let choose = |tails: &[(NodeId, Tail)]| lowest_complete(layout, bucket, tails);
+        // With more replies, a position can be chosen that more replicas hold.
+        Ok(self.gather(bucket, &request, |_| false, choose).await?.1)
+    }
+
+    /// Learns the decisions of `bucket`, and those in later buckets that its intents depend on.
+    async fn read_decisions(&mut self, bucket: Bucket, upto: Position) -> Result<()> {
+        let id = self.id;
+        let own: Summary = self.ask_any(bucket, &Request::TwoPhase { id, bucket, upto }).await?;
+        self.verdicts.decided.extend(own.decided);
+        for home in own.homes {
+            if home > bucket && !self.verdicts.positions.contains_key(&home) {
+                let upto = self.position_of(home).await?;
+                let request = Request::TwoPhase { id, bucket: home, upto };
+                let Summary { decided, .. } = self.ask_any(home, &request).await?;
+                self.verdicts.decided.extend(decided);
+                self.verdicts.positions.insert(home, upto);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the reply of the first replica of `bucket` that can serve `request`.
+    async fn ask_any<T: DeserializeOwned>(
+        &mut self,
+        bucket: Bucket,
+        request: &Request,
+    ) -> Result<T> {
+        let any = |replies: &[(NodeId, T)]| (!replies.is_empty()).then_some(());
+        let (replies, ()) = self.gather(bucket, request, |nodes| !nodes.is_empty(), any).await?;
+        let first = replies.into_iter().next().map(|(_, reply)| reply);
+        first.ok_or_else(|| unavailable("no replica has replied", &[]))
+    }
+
     /// Reads a page of records, merged from a read quorum.
     async fn records(
         &mut self,
@@ -166,7 +221,7 @@ impl Reader<'_> {
         let has_quorum = |pages: &[(NodeId, Rows)]| {
             needed.are_met(|node| pages.iter().any(|(from, _)| *from == node)).then_some(())
         };
-        let (pages, ()) = self.gather(&request, is_quorum, has_quorum).await?;
+        let (pages, ()) = self.gather(bucket, &request, is_quorum, has_quorum).await?;
         let item = |row: StoredRow| -> Result<Item> {
             let mut item = Replica::decode(&row)?;
             if layout.collection().is_some_and(|gc| gc.covers(bucket, &item.versions)) {
@@ -182,18 +237,19 @@ impl Reader<'_> {
         Ok(Coordinator::merge_records(decoded, &*self.snapshots.resolver, now_ms))
     }
 
-    /// Asks replicas of the cursor's bucket until `conclude` accepts their replies.
+    /// Asks replicas of `bucket` until `conclude` accepts their replies.
     ///
     /// Each round asks just enough replicas for `is_enough`. A replica that fails becomes a suspect. Suspects get one
     /// more try each, after all other replicas.
     async fn gather<T: DeserializeOwned, C>(
         &mut self,
+        bucket: Bucket,
         request: &Request,
         is_enough: impl Fn(&[NodeId]) -> bool,
         conclude: impl Fn(&[(NodeId, T)]) -> Option<C>,
     ) -> Result<(Vec<(NodeId, T)>, C)> {
-        let (snapshots, layout, bucket) = (self.snapshots, self.layout, self.cursor.bucket);
-        let mut replicas = Vec::from_iter(voters(layout, Bucket(bucket)));
+        let (snapshots, layout) = (self.snapshots, self.layout);
+        let mut replicas = Vec::from_iter(voters(layout, bucket));
         replicas.sort_by_key(|node| *node != snapshots.node);
         let (mut trusted, mut suspects): (VecDeque<NodeId>, VecDeque<NodeId>) = replicas
             .into_iter()

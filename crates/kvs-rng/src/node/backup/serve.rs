@@ -8,13 +8,14 @@ use tokio::time::{Instant, timeout_at};
 
 use super::message::{Request, Rows};
 use super::registry::Part;
+use super::verdicts::Summary;
 use super::{PAUSE_MAX, Snapshots};
 use crate::bucket_store::BucketStoreError;
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::layout::Layout;
-use crate::log::Logs;
 use crate::log::tails::Tail;
+use crate::log::{Logs, Position};
 use crate::node::methods::{self, encode, faults};
 use crate::peers::Layouts;
 use crate::replica::Replica;
@@ -32,7 +33,11 @@ impl Snapshots {
 
     pub(super) async fn serve(&self, request: Request) -> Result<Vec<u8>, Fault> {
         let part = |id| self.registry.renew(id).map_err(refused);
-        if let Request::Tail { bucket, .. } | Request::Entities { bucket, .. } = request {
+        if let Request::Tail { bucket, .. }
+        | Request::Entities { bucket, .. }
+        | Request::TwoPhase { bucket, .. }
+        | Request::WithIntents { bucket, .. } = request
+        {
             self.logs.check_in_service(bucket).map_err(refused)?;
         }
         match request {
@@ -53,17 +58,34 @@ impl Snapshots {
                 encode(&Tail { position, is_in_doubt: part.in_doubt.contains(&bucket) })
             }
             Request::Entities { id, bucket, upto, after } => {
-                let (part, after) = (part(id)?, after.map(|Bytes(key)| key));
-                let (rows, end) = Logs::page_in(&part.rows, bucket, upto, after.as_deref())
-                    .await
-                    .map_err(refused)?;
-                encode(&page(rows, end))
+                self.entities(&*part(id)?, (bucket, upto), after, &[]).await
+            }
+            Request::WithIntents { id, bucket, upto, after, committed } => {
+                self.entities(&*part(id)?, (bucket, upto), after, &committed).await
+            }
+            Request::TwoPhase { id, bucket, upto } => {
+                let part = part(id)?;
+                let rows = self.logs.two_phase_rows_in(&part.rows, bucket, upto).await;
+                encode(&Summary::of(&rows.map_err(refused)?, &part.layout))
             }
             Request::Records { id, bucket, after } => {
                 let part = part(id)?;
                 encode(&records(&part, bucket, after).await.map_err(refused)?)
             }
         }
+    }
+
+    async fn entities(
+        &self,
+        part: &Part,
+        state: (Bucket, Position),
+        after: Option<Bytes>,
+        committed: &[u64],
+    ) -> Result<Vec<u8>, Fault> {
+        let after = after.as_ref().map(|Bytes(key)| key.as_slice());
+        let read = self.logs.page_in(&part.rows, state, after, committed).await;
+        let (rows, end) = read.map_err(refused)?;
+        encode(&page(rows, end))
     }
 
     /// Returns the layout if this node can take part in a snapshot under that version.

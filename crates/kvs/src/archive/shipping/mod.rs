@@ -27,6 +27,7 @@ mod entries;
 mod error;
 mod format;
 mod history;
+mod intents;
 mod job;
 mod locate;
 mod positions;

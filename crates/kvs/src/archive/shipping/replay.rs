@@ -13,11 +13,12 @@ use kvs_consistency::internal::Sorter;
 use kvs_core::env::ManualClock;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
+use kvs_core::internal::two_phase;
 use kvs_core::memory::Pool;
 use kvs_core::store::ReserveGuard;
 use kvs_core::{RowKind, StoredRow};
 use kvs_macros::boxed;
-use kvs_rng::hash::Bucket;
+use kvs_rng::hash::{Bucket, Hashing};
 use kvs_rng::log::Writes;
 use kvs_rng::log::shipping::Run;
 use serde::Serialize;
@@ -25,6 +26,7 @@ use serde::Serialize;
 use super::entries::Cut;
 use super::error::{Result, ShippingError};
 use super::format::{Base, Object};
+use super::intents::Intents;
 use super::locate::RestorePoint;
 use super::repository::Repository;
 use super::storage::LocalFile;
@@ -96,7 +98,7 @@ impl Repository {
             base: self.storage.describe(&base.archive),
             ..Replayed::default()
         };
-        let mut rows = Rows { sorter: Sorter::keeping_last(), flushes: BTreeMap::new(), bytes: 0 };
+        let mut rows = Rows::new();
 
         writer.cluster_id.clone_from(&archive.cluster_id);
         let (mut pages, mut count) = (archive.all_pages(|_| {}), 0);
@@ -104,7 +106,13 @@ impl Repository {
             rows.check_space(reserve)?;
             count += page.len() as u64;
             for StoredRow { key, value } in page {
-                let bucket = base.hashing.bucket(ring_key(&key)?.1.partition());
+                let (kind, decoded) = ring_key(&key)?;
+                let (name, clustering) = (decoded.partition(), decoded.clustering());
+                let bucket = base.hashing.bucket(name);
+                if kind == RowKind::Entity && two_phase::Row::is_key(name, clustering) {
+                    let payload = Envelope::decode(&value)?.payload;
+                    rows.intents.note(name, clustering, Some(payload))?;
+                }
                 rows.add(prefixed(bucket.0, &key), prefixed(0, &value)).await?;
             }
             progress(ReplayProgress::Base(count));
@@ -146,6 +154,7 @@ impl Repository {
         if let Some(refusal) = unfinished.refusal(time_ms) {
             return Err(refusal);
         }
+        rows.finish_intents(base.hashing).await?;
         (writer.began_ms, writer.records_ms) = (time_ms, Some(report.records_ms));
         Ok(Replayed { rows: rows.write(writer, time_ms, progress).await?, ..report })
     }
@@ -182,11 +191,17 @@ impl Repository {
 struct Rows {
     sorter: Sorter,
     flushes: BTreeMap<u32, u32>,
+    intents: Intents,
     /// The size of all that was added.
     bytes: u64,
 }
 
 impl Rows {
+    fn new() -> Self {
+        let (flushes, intents) = Default::default();
+        Self { sorter: Sorter::keeping_last(), flushes, intents, bytes: 0 }
+    }
+
     async fn add(&mut self, key: Vec<u8>, value: Vec<u8>) -> Result<()> {
         self.bytes += (key.len() + value.len()) as u64;
         Ok(self.sorter.add(key, value).await?)
@@ -203,23 +218,51 @@ impl Rows {
     }
 
     async fn apply(&mut self, Bucket(bucket): Bucket, writes: &Writes) -> Result<()> {
-        let flushes = self.flushes.entry(bucket).or_default();
-        *flushes += u32::from(writes.is_flush());
-        let mut rows = Vec::new();
-        let mut add = |key: Vec<u8>, envelope: Option<Envelope<'_>>| {
-            let value = envelope.map(|envelope| envelope.encode()).unwrap_or_default();
-            rows.push((prefixed(bucket, &key), prefixed(*flushes, &value)));
-        };
-        for_each_record(writes, |key, envelope| add(archive_key(&key), envelope))?;
-        for part in writes.parts() {
-            let name = part.entity()?;
-            part.for_each(|clustering, value| {
-                let envelope = value.map(|value| Envelope::of_entity(clustering, value));
-                add(stored_key::encode(RowKind::Entity, name, clustering), envelope);
-            })?;
+        *self.flushes.entry(bucket).or_default() += u32::from(writes.is_flush());
+        let mut records = Vec::new();
+        for_each_record(writes, |key, it| {
+            records.push((archive_key(&key), it.map(|it| it.encode())))
+        })?;
+        for (key, envelope) in records {
+            self.put(bucket, &key, envelope).await?;
         }
-        for (key, value) in rows {
-            self.add(key, value).await?;
+        for part in writes.parts() {
+            let (name, mut rows) = (part.entity()?, Vec::new());
+            part.for_each(|clustering, value| rows.push((clustering, value)))?;
+            for (clustering, value) in rows {
+                self.intents.note(name, clustering, value)?;
+                self.put_entity_row(bucket, name, clustering, value).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a write of a row after the bucket's last flush, with `None` for a delete.
+    async fn put(&mut self, bucket: u32, key: &[u8], envelope: Option<Vec<u8>>) -> Result<()> {
+        let flushes = self.flushes.get(&bucket).copied().unwrap_or_default();
+        self.add(prefixed(bucket, key), prefixed(flushes, &envelope.unwrap_or_default())).await
+    }
+
+    async fn put_entity_row(
+        &mut self,
+        bucket: u32,
+        name: &[u8],
+        clustering: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<()> {
+        let envelope = value.map(|value| Envelope::of_entity(clustering, value).encode());
+        self.put(bucket, &stored_key::encode(RowKind::Entity, name, clustering), envelope).await
+    }
+
+    /// Applies the intents of the transactions that have committed.
+    async fn finish_intents(&mut self, hashing: Hashing) -> Result<()> {
+        for (branch, intent) in std::mem::take(&mut self.intents).committed() {
+            let Bucket(bucket) = hashing.bucket(&branch.log.0);
+            for entity in &intent.entities {
+                for (clustering, value) in entity.rows() {
+                    self.put_entity_row(bucket, &entity.name.0, clustering, value).await?;
+                }
+            }
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ pub(super) fn resume_ttls(writes: Writes) -> Result<Writes> {
             is_imported |= value.and_then(|it| real_expiry_ms(clustering, it)).is_some();
         })?;
     }
-    // A primary's flush has no parts, so it is never rewritten.
+    // A primary's flush has no rows of entities, so it is never rewritten.
     if !is_imported {
         return Ok(writes);
     }

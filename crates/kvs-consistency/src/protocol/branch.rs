@@ -1,0 +1,102 @@
+//! The messages of a transaction across buckets. Only nodes send them, each to the owner of a bucket's change log.
+
+use kvs_core::codec::Bytes;
+use kvs_core::internal::two_phase::BranchId;
+use serde::{Deserialize, Serialize};
+
+use super::transaction::Watched;
+
+/// A message to the owner of a branch. New variants go at the end.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// Locks entities under a lease. Reply: [`Granted`], or `None` if a lock is taken and the sender doesn't wait.
+    Lock { names: Vec<Bytes>, unchanged: Vec<(Bytes, Watched)>, waits: bool },
+    /// Continues the branch `id`. It fails with a conflict unless the owner still has the lease.
+    Step { id: u64, step: Step },
+    /// Extends the lease. Reply: `()`.
+    Renew { id: u64 },
+    /// Ends the lease, if there still is one. Reply: `()`.
+    Release { id: u64 },
+    /// Also applies or discards the intent, if there is one. Reply: `()`, once no power failure can undo that.
+    Finish { id: u64, commits: bool },
+    /// Asks the home `id` whether the intent of `branch` counts. Reply: `bool`, or `None` while the transaction may still commit.
+    Resolve { id: u64, branch: u64 },
+}
+
+/// What a branch does under its lease. New variants go at the end.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Step {
+    /// Runs an encoded command at the transaction's time. Reply: [`Ran`].
+    Run { name: Bytes, command: Bytes, time_ms: u64 },
+    /// Adds an entity if its lock is free. Reply: `bool`.
+    Extend { name: Bytes },
+    /// Discards the writes. Reply: `()`.
+    Discard,
+    /// Confirms the reads of a transaction without writes, and ends the lease. Reply: `()`.
+    Confirm,
+    /// Replaces the lease with an intent. Reply: `()`.
+    Prepare { home: BranchId, time_ms: u64 },
+    /// Commits home's writes with the decision, and ends the lease. Reply: `()`.
+    Decide { branches: Vec<BranchId> },
+}
+
+/// A new branch.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Granted {
+    pub(crate) id: u64,
+    /// The owner's time once it had the locks.
+    pub(crate) time_ms: u64,
+}
+
+/// The reply to a command.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Ran {
+    /// The encoded [`Answer`](crate::Answer).
+    pub(crate) answer: Bytes,
+    /// The size of all the branch's writes, or `None` if it has none.
+    pub(crate) written_bytes: Option<usize>,
+}
+
+impl Request {
+    /// Returns whether the request may be repeated after a lost reply. The lease of a lost grant expires.
+    pub(crate) fn is_idempotent(&self) -> bool {
+        !matches!(self, Self::Step { .. })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_core::Value;
+
+    use super::*;
+
+    #[test]
+    fn the_format_is_stable() {
+        let (name, id, time_ms) = (|| Bytes(b"n".to_vec()), 7, 9);
+        let (home, watched) = (BranchId { log: name(), id }, Watched { number: 8, exists: true });
+        let step = |step| Request::Step { id, step };
+        let lock =
+            Request::Lock { names: vec![name()], unchanged: vec![(name(), watched)], waits: true };
+        for (request, expected) in [
+            (lock, &b"\0\x01\x01n\x01\x01n\x08\x01\x01"[..]),
+            (
+                step(Step::Run { name: name(), command: name(), time_ms }),
+                b"\x01\x07\0\x01n\x01n\x09",
+            ),
+            (step(Step::Extend { name: name() }), b"\x01\x07\x01\x01n"),
+            (step(Step::Discard), b"\x01\x07\x02"),
+            (step(Step::Confirm), b"\x01\x07\x03"),
+            (step(Step::Prepare { home: home.clone(), time_ms }), b"\x01\x07\x04\x01n\x07\x09"),
+            (step(Step::Decide { branches: vec![home] }), b"\x01\x07\x05\x01\x01n\x07"),
+            (Request::Renew { id }, b"\x02\x07"),
+            (Request::Release { id }, b"\x03\x07"),
+            (Request::Finish { id, commits: true }, b"\x04\x07\x01"),
+            (Request::Resolve { id, branch: 8 }, b"\x05\x07\x08"),
+        ] {
+            assert_eq!(request.to_bytes().unwrap(), [&[1, 1], expected].concat(), "{request:?}");
+        }
+        assert_eq!(Some(Granted { id, time_ms }).to_bytes().unwrap(), [1, 1, 1, 7, 9]);
+        let ran = Ran { answer: name(), written_bytes: Some(3) };
+        assert_eq!(ran.to_bytes().unwrap(), [1, 1, 1, b'n', 1, 3]);
+    }
+}

@@ -1,0 +1,402 @@
+//! The coordinator of a transaction across buckets.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::{join, join_all};
+use kvs_core::codec::Bytes;
+use kvs_core::env::{Background, spawn, uncancelled};
+use kvs_core::internal::two_phase::BranchId;
+use kvs_core::limits::{at_most, transaction_bytes_max};
+use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
+use tokio::runtime::Handle;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::{BYTES_MAX, CrossBucket};
+use crate::protocol::branch::{Granted, Ran, Request, Step};
+use crate::protocol::transaction::{Unchanged, Watched, bytes};
+use crate::registry::{Command, Failure};
+use crate::reply::Answer;
+use crate::routing::region::reason_of;
+use crate::transaction::{Names, OpenTransaction, failed, may_span_buckets, refused, retryable};
+
+/// The maximum number of buckets in a transaction.
+const BUCKETS_MAX: usize = 64;
+const BUCKETS: &str =
+    "the number of buckets in a transaction, which a common hash tag or database 1 reduces to one,";
+const BYTES: &str = "the size in bytes of a transaction whose keys have no common hash tag";
+/// How long it may take to commit once it has begun.
+const AGE_MAX: Duration = Duration::from_secs(10);
+/// The pause between two renewals of its leases. Most transactions need none.
+const RENEWAL_PERIOD: Duration = Duration::from_millis(600);
+
+/// The entities to lock in one bucket.
+#[derive(Clone)]
+struct Wanted {
+    log: Bytes,
+    names: Vec<Bytes>,
+    unchanged: Vec<(Bytes, Watched)>,
+}
+
+impl CrossBucket {
+    /// Returns whether the ring can run transactions across buckets, and `names` need one.
+    pub(in crate::routing) fn is_needed(&self, names: &Names) -> bool {
+        let mut buckets = names.iter().map(|name| self.store.cluster().part_of(name));
+        let first = buckets.next();
+        buckets.any(|bucket| Some(bucket) != first) && may_span_buckets(&*self.store)
+    }
+
+    /// Locks `names`, and begins a transaction on them.
+    pub(in crate::routing) async fn begin(
+        self: &Arc<Self>,
+        names: &Names,
+        unchanged: &Unchanged,
+        options: &CallOptions,
+    ) -> Result<Arc<dyn OpenTransaction>> {
+        let mut wanted = BTreeMap::new();
+        for name in names {
+            let (bucket, empty) = self.locate(name)?;
+            wanted.entry(bucket).or_insert(empty).names.push(bytes(name));
+        }
+        at_most(BUCKETS, wanted.len(), BUCKETS_MAX)?;
+        for (name, watched) in unchanged {
+            let (bucket, empty) = self.locate(name)?;
+            wanted.entry(bucket).or_insert(empty).unchanged.push((bytes(name), *watched));
+        }
+        // Each step must know its own outcome, so none is deferred to a pipeline.
+        let (node, mut options) = (self.clone(), options.clone());
+        options.command = None;
+        options.pending.take().map_or(Ok(()), |pending| pending.forward())?;
+        // A lock that is granted to a cancelled caller would block its key until the lease expires.
+        let open = uncancelled(Box::pin(async move { node.lock_all(wanted, options).await })).await;
+        let open = open.map_err(not_applied)?;
+        open.leases.lock().until = Some(Instant::now() + self.region.stretch(AGE_MAX));
+        Ok(Arc::new(Coordinator(Mutex::new(Ok(open)))))
+    }
+
+    /// Returns the bucket of the entity `name`, and a request for no entities there.
+    fn locate(&self, name: &[u8]) -> Result<(u32, Wanted)> {
+        let located = self.store.cluster().part_of(name).zip(self.store.change_logs().log_of(name));
+        let (bucket, log) = located.ok_or_else(|| retryable("this node has no ring yet"))?;
+        Ok((bucket, Wanted { log: bytes(&log), names: Vec::new(), unchanged: Vec::new() }))
+    }
+
+    /// Tries all locks at once if that saves round trips. If one is taken, it waits for each in order, which can't deadlock.
+    async fn lock_all(
+        self: Arc<Self>,
+        wanted: BTreeMap<u32, Wanted>,
+        options: CallOptions,
+    ) -> Result<Active> {
+        let until = Instant::now() + self.region.deadline(&options);
+        let remote = wanted.values().filter(|it| !self.region.is_here(&it.log.0)).count();
+        if remote > 1 || self.waiting.available_permits() == 0 {
+            let mut open = Active::new(&self, &options);
+            let trying = wanted.values().map(|wanted| self.lock(wanted, false, until, &options));
+            let results = join_all(trying).await;
+            for ((bucket, wanted), granted) in wanted.iter().zip(&results) {
+                granted.iter().flatten().for_each(|granted| open.add(*bucket, wanted, *granted));
+            }
+            if results.into_iter().collect::<Result<Vec<_>>>()?.iter().all(Option::is_some) {
+                return Ok(open);
+            }
+        }
+        // A transaction holds no lock while it waits for a permit.
+        let _permit = timeout_at(until, self.waiting.acquire()).await.map_err(|_elapsed| busy())?;
+        let mut open = Active::new(&self, &options);
+        for (bucket, wanted) in &wanted {
+            let granted = self.lock(wanted, true, until, &options).await?;
+            open.add(*bucket, wanted, granted.ok_or_else(busy)?);
+        }
+        Ok(open)
+    }
+
+    async fn lock(
+        &self,
+        wanted: &Wanted,
+        waits: bool,
+        until: Instant,
+        options: &CallOptions,
+    ) -> Result<Option<Granted>> {
+        let Wanted { log, names, unchanged } = wanted.clone();
+        let options = options.clone().deadline(until.saturating_duration_since(Instant::now()));
+        self.ask(&log, Request::Lock { names, unchanged, waits }, &options).await
+    }
+
+    /// Keeps `leases` from expiring, until they are overdue.
+    async fn renew(self: Arc<Self>, leases: SharedLeases) {
+        let options = CallOptions::default().deadline(self.region.stretch(RENEWAL_PERIOD));
+        let mut pause = sleep(RENEWAL_PERIOD);
+        loop {
+            pause.await;
+            pause = sleep(RENEWAL_PERIOD);
+            let Some(leases) = Some(leases.lock().clone()).filter(|it| !it.are_overdue()) else {
+                return;
+            };
+            let renew = |it: &'_ BranchId| Request::Renew { id: it.id };
+            join_all(leases.branches.iter().map(|it| self.ask::<()>(&it.log, renew(it), &options)))
+                .await;
+        }
+    }
+
+    /// Unlocks the `branches` of a transaction that has stopped in `phase`. What fails here is left to the expiry of the leases, and
+    /// to recovery.
+    async fn unlock(self: Arc<Self>, mut branches: Vec<BranchId>, phase: Phase) {
+        let options = &CallOptions::default();
+        let release = async |it: &BranchId| {
+            drop(self.ask::<()>(&it.log, Request::Release { id: it.id }, options).await);
+        };
+        match phase {
+            Phase::Running => _ = join_all(branches.iter().map(release)).await,
+            Phase::Preparing(home) => {
+                branches.retain(|it| *it != home);
+                _ = join(release(&home), self.finish_all(&branches, false, options)).await;
+            }
+            // Even after a refusal, only home can make sure that no power failure restores the decision.
+            Phase::Deciding(home) => {
+                release(&home).await;
+                branches.retain(|it| *it != home);
+                join_all(branches.iter().map(|branch| self.resolve(&home, branch))).await;
+            }
+            Phase::Done => {}
+        }
+    }
+}
+
+/// The leases of a transaction, which a background task renews.
+#[derive(Clone, Default)]
+struct Leases {
+    branches: Vec<BranchId>,
+    /// The end of the transaction's time, unless it is still taking its first locks.
+    until: Option<Instant>,
+}
+
+impl Leases {
+    fn are_overdue(&self) -> bool {
+        self.until.is_some_and(|until| Instant::now() >= until)
+    }
+}
+
+type SharedLeases = Arc<parking_lot::Mutex<Leases>>;
+
+/// How far a transaction has come, with its home.
+enum Phase {
+    Running,
+    Preparing(BranchId),
+    Deciding(BranchId),
+    Done,
+}
+
+struct Branch {
+    id: BranchId,
+    /// One of its entities, for errors.
+    name: Bytes,
+    /// The size of its writes, if it has any.
+    written_bytes: Option<usize>,
+}
+
+/// An open transaction. Dropping it unlocks its branches in the background.
+struct Active {
+    node: Arc<CrossBucket>,
+    options: CallOptions,
+    /// The branches by bucket.
+    branches: BTreeMap<u32, Branch>,
+    leases: SharedLeases,
+    /// The time that all commands see. No entity that its owner has seen expire is alive at that time.
+    time_ms: u64,
+    phase: Phase,
+    _renewal: Background,
+}
+
+impl Active {
+    fn new(node: &Arc<CrossBucket>, options: &CallOptions) -> Self {
+        let leases = SharedLeases::default();
+        Self {
+            node: node.clone(),
+            options: options.clone(),
+            branches: BTreeMap::new(),
+            _renewal: Background::run(node.clone().renew(leases.clone())),
+            leases,
+            time_ms: 0,
+            phase: Phase::Running,
+        }
+    }
+
+    fn add(&mut self, bucket: u32, wanted: &Wanted, granted: Granted) {
+        let id = BranchId { log: wanted.log.clone(), id: granted.id };
+        let name = wanted.names.first().cloned().unwrap_or_default();
+        self.leases.lock().branches.push(id.clone());
+        self.branches.insert(bucket, Branch { id, name, written_bytes: None });
+        self.time_ms = self.time_ms.max(granted.time_ms);
+    }
+
+    fn check_age(&self) -> Result<()> {
+        if !self.leases.lock().are_overdue() {
+            return Ok(());
+        }
+        Err(refused(format!(
+            "a transaction whose keys have no common hash tag may take {} s; split it, or give its keys one tag",
+            AGE_MAX.as_secs()
+        )))
+    }
+
+    async fn step<A: Value>(&self, branch: &Branch, step: Step) -> Result<A> {
+        let request = Request::Step { id: branch.id.id, step };
+        match self.node.ask(&branch.id.log, request, &self.options).await {
+            Err(DbaError::Changed { .. }) => {
+                Err(DbaError::Changed { name: branch.name.0.escape_ascii().to_string() })
+            }
+            result => result,
+        }
+    }
+
+    /// Runs `step` at all `branches` concurrently.
+    async fn step_all(&self, branches: impl Iterator<Item = &Branch>, step: Step) -> Result<()> {
+        let stepping = Vec::from_iter(branches.map(|it| self.step::<()>(it, step.clone())));
+        join_all(stepping).await.into_iter().collect()
+    }
+
+    async fn run(&mut self, name: &[u8], command: Command) -> Result<Answer> {
+        self.check_age()?;
+        let bucket = self.node.locate(name)?.0;
+        if let Command::Become { other, .. } = &command
+            && self.node.locate(&other.0)?.0 != bucket
+        {
+            let [name, other] = [name, &other.0].map(|it| it.escape_ascii().to_string());
+            return Ok(Failure::from(DbaError::Apart { name, other }).into());
+        }
+        let unknown =
+            || refused(format!("{} is not one of the transaction's entities", name.escape_ascii()));
+        let branch = self.branches.get(&bucket).ok_or_else(unknown)?;
+        let (name, command) = (bytes(name), Bytes(command.to_bytes()?));
+        let ran: Ran =
+            self.step(branch, Step::Run { name, command, time_ms: self.time_ms }).await?;
+        self.branches.entry(bucket).and_modify(|it| it.written_bytes = ran.written_bytes);
+        let total = self.branches.values().filter_map(|it| it.written_bytes).sum();
+        at_most(BYTES, total, BYTES_MAX.min(transaction_bytes_max()))?;
+        Ok(Answer::from_bytes(ran.answer.0))
+    }
+
+    async fn try_lock(&mut self, name: &[u8]) -> Result<bool> {
+        self.check_age()?;
+        let (bucket, mut wanted) = self.node.locate(name)?;
+        if let Some(branch) = self.branches.get(&bucket) {
+            return self.step(branch, Step::Extend { name: bytes(name) }).await;
+        }
+        at_most(BUCKETS, self.branches.len() + 1, BUCKETS_MAX)?;
+        wanted.names.push(bytes(name));
+        let until = Instant::now() + self.node.region.deadline(&self.options);
+        let granted = self.node.lock(&wanted, false, until, &self.options).await?;
+        // Commands have seen the time already.
+        granted.inspect(|it| self.add(bucket, &wanted, Granted { time_ms: 0, ..*it }));
+        Ok(granted.is_some())
+    }
+
+    async fn discard_writes(&mut self) -> Result<()> {
+        let written = self.branches.values().filter(|it| it.written_bytes.is_some());
+        self.step_all(written, Step::Discard).await?;
+        self.branches.values_mut().for_each(|it| it.written_bytes = None);
+        Ok(())
+    }
+
+    async fn commit(mut self) -> Result<()> {
+        self.check_age()?;
+        // Home's writes are stored once and need no finish, and a local home saves a round trip.
+        let written = self.branches.values().filter(|it| it.written_bytes.is_some());
+        let Some(home) =
+            written.max_by_key(|it| (self.node.region.is_here(&it.id.log.0), it.written_bytes))
+        else {
+            self.step_all(self.branches.values(), Step::Confirm).await.map_err(not_applied)?;
+            self.phase = Phase::Done;
+            return Ok(());
+        };
+        let others = Vec::from_iter(self.branches.values().filter(|it| it.id != home.id));
+        let ids = Vec::from_iter(others.iter().map(|it| it.id.clone()));
+
+        self.phase = Phase::Preparing(home.id.clone());
+        let prepare = Step::Prepare { home: home.id.clone(), time_ms: self.time_ms };
+        self.step_all(others.into_iter(), prepare).await.map_err(not_applied)?;
+
+        self.phase = Phase::Deciding(home.id.clone());
+        self.step::<()>(home, Step::Decide { branches: ids.clone() }).await?;
+        self.phase = Phase::Done;
+
+        if self.options.session.is_some() {
+            // Home sends the same requests, but only their replies advance the session.
+            let finished = self.node.finish_all(&ids, true, &self.options).await;
+            finished.map_err(|error| DbaError::Ring {
+                operation: "a transaction",
+                reason: format!("its session couldn't be advanced: {}", reason_of(error)),
+                outcome: Outcome::Unknown,
+                is_retryable: true,
+            })?;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Active {
+    fn drop(&mut self) {
+        let phase = std::mem::replace(&mut self.phase, Phase::Done);
+        if !matches!(phase, Phase::Done) && Handle::try_current().is_ok() {
+            spawn(self.node.clone().unlock(self.leases.lock().branches.clone(), phase));
+        }
+    }
+}
+
+/// The transaction, or the reason why it can't commit.
+struct Coordinator(Mutex<Result<Active>>);
+
+impl Coordinator {
+    /// Runs `step`. If that fails or is cancelled, the state of a branch is unknown, so the transaction ends.
+    async fn with<T>(&self, step: impl AsyncFnOnce(&mut Active) -> Result<T>) -> Result<T> {
+        let mut state = self.0.lock().await;
+        if let Err(error) = &*state {
+            return Err(failed(error));
+        }
+        let cancelled = Err(refused("an earlier command was cancelled"));
+        let mut open = std::mem::replace(&mut *state, cancelled)?;
+        let result = step(&mut open).await.map_err(not_applied);
+        *state = result.as_ref().map(|_| open).map_err(failed);
+        result
+    }
+}
+
+#[async_trait]
+impl OpenTransaction for Coordinator {
+    async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
+        self.with(async |open| open.run(name, command).await).await
+    }
+
+    async fn try_lock(&self, name: &Arc<[u8]>) -> Result<bool> {
+        self.with(async |open| open.try_lock(name).await).await
+    }
+
+    async fn discard_writes(&self) -> Result<()> {
+        self.with(async |open| open.discard_writes().await).await
+    }
+
+    async fn commit(&self) -> Result<()> {
+        let ended = Err(refused("the transaction has ended"));
+        let open = std::mem::replace(&mut *self.0.lock().await, ended)?;
+        open.commit().await
+    }
+
+    async fn has_conflict(&self) -> bool {
+        self.0.lock().await.as_ref().is_err_and(DbaError::is_conflict)
+    }
+}
+
+/// Converts the error of a step before the decision. Whatever that step has done, the transaction has changed nothing.
+fn not_applied(error: DbaError) -> DbaError {
+    match error.outcome() {
+        Outcome::NotApplied => error,
+        Outcome::Unknown => retryable(Outcome::Unknown.remove_from(&reason_of(error))),
+    }
+}
+
+fn busy() -> DbaError {
+    retryable("too many transactions are waiting for locks")
+}

@@ -1,0 +1,180 @@
+//! Transactions across buckets.
+
+use futures_util::future::{join, join_all};
+use kvs_core::{DbaError, Outcome};
+use tokio::time::timeout;
+
+use super::transactions::{check, survive_partitions, transfer};
+use super::*;
+
+async fn cluster(nodes: u16, seed: u64) -> Arc<Cluster> {
+    Cluster::spanning_buckets(nodes, seed).await
+}
+
+/// Waits until no node has an intent or a decision.
+async fn resolved(cluster: &Cluster, nodes: usize) {
+    let rows = |n| cluster.logs(n).entities().as_two_phase().unwrap().unresolved().len();
+    let polling = async {
+        while (0..nodes).any(|n| rows(n) > 0) {
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    timeout(Duration::from_secs(60), polling).await.unwrap();
+}
+
+async fn balances(cluster: &Cluster, n: usize, names: &[String]) -> Vec<i64> {
+    let read = async |name: &String| {
+        cluster.entities(n).register::<i64>(name.as_str()).get().await.unwrap().unwrap_or(0)
+    };
+    join_all(names.iter().map(read)).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_node_can_coordinate_and_nothing_is_left_behind() {
+    let cluster = cluster(5, 1).await;
+    let (names, options) = (cluster.strangers(4), CallOptions::default());
+    for n in 0..20 {
+        let entities = cluster.entities(n % 5);
+        transfer(entities, &names, (n % 3, (n + 1) % 3, 7)).await.unwrap();
+        // A plain read waits for the finish.
+        let log = cluster.entities((n + 1) % 5).feed::<(usize, usize, i64)>(&*names[3]);
+        assert_eq!(log.len().await.unwrap(), n as u64 + 1);
+        let step = entities.transaction(names.clone(), &options).await.unwrap();
+        assert_eq!(check(step, &names).await.unwrap(), n as u64 + 1);
+    }
+    resolved(&cluster, 5).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_transaction_is_partially_applied() {
+    for seed in 0..4 {
+        let cluster = cluster(5, seed).await;
+        survive_partitions(&cluster, cluster.strangers(4)).await;
+        resolved(&cluster, 5).await;
+    }
+}
+
+/// Each node is killed at each millisecond of a transaction that node 0 coordinates.
+#[tokio::test(start_paused = true)]
+async fn a_transaction_is_whole_or_absent_after_any_kill() {
+    let mut seen = std::collections::BTreeSet::new();
+    for (victim, ms) in (0..3).flat_map(|victim| (0..24).map(move |ms| (victim, ms))) {
+        let cluster = cluster(3, 1).await;
+        let names = (0..3).map(|n| cluster.owned_by(n)).collect::<Vec<_>>();
+        transfer(cluster.entities(0), &names, (0, 1, 1)).await.unwrap();
+        resolved(&cluster, 3).await;
+        let (moving, kill) = (transfer(cluster.entities(0), &names, (0, 1, 10)), async {
+            sleep(Duration::from_millis(ms)).await;
+            cluster.kill(victim);
+        });
+        let outcome = join(moving, kill).await.0.map_err(|error| error.outcome());
+
+        let (survivor, options) = ((victim + 1) % 3, CallOptions::default());
+        let step = cluster.entities(survivor).transaction(names.clone(), &options).await.unwrap();
+        let count = check(step, &names).await.unwrap();
+        let is_right = match outcome {
+            Ok(()) => count == 2,
+            Err(Outcome::NotApplied) => count == 1,
+            Err(Outcome::Unknown) => true,
+        };
+        assert!(is_right, "node {victim} at {ms} ms: {outcome:?}, but {count} transfers");
+        seen.insert((victim, count));
+    }
+    assert_eq!(seen.len(), 6, "the kills don't cover the whole transaction: {seen:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_transactions_on_few_keys_never_deadlock() {
+    let cluster = cluster(3, 1).await;
+    let names = &cluster.strangers(6);
+    let options = &CallOptions::default().deadline(Duration::from_secs(120));
+    // More than may wait at once, and more than a node may have in flight to another.
+    let tasks = (0..900).map(async |task| {
+        let pair = [task % 6, (task + 1 + task / 6 % 5) % 6].map(|index| names[index].as_str());
+        let step = cluster.entities(task % 7 / 6).transaction(pair, options).await.unwrap();
+        for (name, by) in pair.into_iter().zip([1, 1_000]) {
+            step.register::<i64>(name).increment(by).await.unwrap();
+        }
+        step.commit().await.unwrap();
+    });
+    join_all(tasks).await;
+    assert_eq!(balances(&cluster, 2, names).await, [150_150; 6]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_transaction_keeps_its_locks_for_ten_seconds() {
+    let cluster = cluster(3, 1).await;
+    let (names, options) = (cluster.strangers(2), CallOptions::default());
+    let begin = async || {
+        let step = cluster.entities(0).transaction(names.clone(), &options).await.unwrap();
+        step.register::<i64>(&*names[0]).increment(1).await.unwrap();
+        step
+    };
+    let step = begin().await;
+    sleep(Duration::from_secs(9)).await;
+    step.commit().await.unwrap();
+
+    let step = begin().await;
+    sleep(Duration::from_secs(11)).await;
+    assert_eq!(balances(&cluster, 1, &names).await, [1, 0]);
+    let error = step.commit().await.unwrap_err();
+    assert!(!error.is_retryable() && error.to_string().contains("may take 10 s"), "{error}");
+
+    // A dropped transaction unlocks at once.
+    drop(begin().await);
+    let read = timeout(Duration::from_millis(100), balances(&cluster, 1, &names));
+    assert_eq!(read.await.unwrap(), [1, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn watches_and_undeclared_keys_work_in_any_bucket() {
+    let cluster = cluster(3, 1).await;
+    let (names, options) = (cluster.strangers(3), CallOptions::default());
+    let entities = cluster.entities(0);
+    // An undeclared key can't wait for its bucket's first owner.
+    assert_eq!(balances(&cluster, 0, &names).await, [0; 3]);
+    let unchanged =
+        vec![(names[1].as_bytes().into(), entities.watch(&*names[1], &options).await.unwrap())];
+    let (step, locks) =
+        entities.transaction_on_demand([&*names[0]], &unchanged, &options).await.unwrap();
+    step.register::<i64>(&*names[0]).increment(9).await.unwrap();
+    step.discard_writes().await.unwrap();
+    for name in &names[1..] {
+        step.register::<i64>(name.as_str()).increment(1).await.unwrap();
+    }
+    step.commit().await.unwrap();
+    assert_eq!((balances(&cluster, 1, &names).await, locks.names().len()), (vec![0, 1, 1], 3));
+    let changed = entities.transaction_if([&*names[0]], &unchanged, &options).await.err();
+    assert!(matches!(changed, Some(DbaError::Changed { .. })), "{changed:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_beyond_the_limits_changes_nothing() {
+    let cluster = cluster(3, 1).await;
+    let (names, options) = (cluster.strangers(3), CallOptions::default());
+    let step = cluster.entities(0).transaction(names.clone(), &options).await.unwrap();
+    let (text, large) = ("x".repeat(3 << 20), |name: &str| step.register::<String>(name));
+    large(&names[0]).set(&text).await.unwrap();
+    assert!(matches!(large(&names[1]).set(&text).await, Err(DbaError::Limit(_))));
+    let error = step.commit().await.unwrap_err();
+    assert!(error.outcome() == Outcome::NotApplied && !error.is_retryable(), "{error}");
+    assert_eq!(balances(&cluster, 1, &names).await, [0; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_session_sees_its_transaction_in_every_bucket() {
+    let cluster = cluster(3, 1).await;
+    let (names, session) = (cluster.strangers(4), Session::new());
+    for round in 1..=10 {
+        let step = cluster.entities(0).transaction(names.clone(), &of(&session)).await.unwrap();
+        for name in &names {
+            step.register::<i64>(name.as_str()).increment(1).await.unwrap();
+        }
+        step.commit().await.unwrap();
+        let reads = (0..3).flat_map(|n| names.iter().map(move |name| (n, name.as_str())));
+        let read = async |(n, name)| {
+            cluster.entities(n).register::<i64>(name).with(of(&session)).get().await.unwrap()
+        };
+        assert_eq!(join_all(reads.map(read)).await, [Some(round); 12]);
+    }
+}

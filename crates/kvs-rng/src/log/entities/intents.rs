@@ -1,0 +1,257 @@
+//! Enforces the intents of [transactions across buckets](kvs_core::internal::two_phase).
+//!
+//! An intent doesn't hold its entities' locks, because it outlives its owner. Instead, a command that has taken a lock looks the
+//! name up in the bucket's [table](IntentTable), and waits for the finish. A standby stores intents, but ignores them.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+
+use async_trait::async_trait;
+use kvs_core::entity::{Rows, Turn, changelog, lifecycle};
+use kvs_core::internal::simulated::Safeguard;
+use kvs_core::internal::two_phase::{BranchId, Intent, KEYS, Row, TwoPhase, Unresolved};
+use kvs_core::{Batch, CallOptions, DbaError, Outcome, Result, Scan};
+use tokio::time::Instant;
+
+use super::tail::TailRows;
+use super::{CommandGuard, CommandSlot, Entities};
+use crate::hash::Bucket;
+use crate::log::bucket::{BucketLog, IntentTable, State};
+use crate::log::driver::Driver;
+use crate::log::entry::Epoch;
+use crate::log::error;
+
+/// Returns the scan of a change log's intents and decisions.
+pub(super) fn scan() -> Scan {
+    lifecycle::scan(KEYS.start.to_vec()..KEYS.end.to_vec())
+}
+
+/// Decodes the intents and decisions among `writes`.
+pub(super) fn rows_in(writes: &[(Arc<[u8]>, Batch)]) -> Result<Vec<Row>> {
+    let logs = writes.iter().filter(|(name, _)| changelog::is_name(name));
+    let ops = logs.flat_map(|(name, batch)| batch.ops().iter().map(move |op| (name, op)));
+    ops.filter_map(|(name, op)| Row::decode(name, op.clustering(), op.value()).transpose())
+        .collect()
+}
+
+impl Driver {
+    pub(crate) fn enforces_intents(&self) -> bool {
+        self.has_two_phase.load(SeqCst) && !self.is_standby()
+    }
+
+    /// The check that needs no lock.
+    fn may_have_intents(&self, bucket: &BucketLog, epoch: Epoch) -> bool {
+        self.enforces_intents()
+            && bucket.no_intents_in.load(SeqCst) != epoch.counter
+            && Safeguard::PreparedLocks.is_on()
+    }
+
+    /// Fails if a command that `ignores_intents`, because it began on a standby, would write after the promotion.
+    pub(super) fn check_promotion(&self, ignores_intents: bool) -> Result<()> {
+        let is_primary = || self.layouts.current().is_some_and(|layout| !layout.is_standby());
+        if ignores_intents && self.has_two_phase.load(SeqCst) && is_primary() {
+            return Err(error::unavailable("it was a standby when the command began"));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the entity `name` is known to have no intent, and no finish that a read of the committed rows would miss.
+    pub(super) fn has_no_intent(&self, bucket: &BucketLog, name: &[u8]) -> bool {
+        if !self.enforces_intents() {
+            return true;
+        }
+        let Some(epoch) = bucket.now().serving() else { return false };
+        if !self.may_have_intents(bucket, epoch) {
+            return true;
+        }
+        let state = bucket.lock();
+        let table = &state.intents;
+        let is_current = table.is_loaded(epoch) && table.last_finish <= state.core.log().commit;
+        if is_current && !table.has_intents() {
+            bucket.no_intents_in.store(epoch.counter, SeqCst);
+        }
+        is_current && table.intent_of(name).is_none()
+    }
+
+    /// Returns whether an intent locks the entity `name`, or may do so because the table isn't loaded.
+    pub(super) fn is_prepared(&self, bucket: &BucketLog, epoch: Epoch, name: &[u8]) -> bool {
+        self.may_have_intents(bucket, epoch) && {
+            let table = &bucket.lock().intents;
+            !table.is_loaded(epoch) || table.intent_of(name).is_some()
+        }
+    }
+
+    /// Loads the table, unless this owner has done so.
+    pub(super) async fn load_intents(
+        self: &Arc<Self>,
+        bucket: &Arc<BucketLog>,
+        epoch: Epoch,
+    ) -> Result<()> {
+        while self.enforces_intents() {
+            let (version, applied) = {
+                let table = &bucket.lock().intents;
+                if table.is_loaded(epoch) {
+                    break;
+                }
+                (table.version, bucket.now().applied)
+            };
+            let mut table = Box::pin(self.read_intents(bucket, epoch)).await?;
+            let mut state = bucket.lock();
+            if !bucket.is_valid(&state, epoch, applied) {
+                return Err(error::lost(Outcome::NotApplied));
+            }
+            if state.intents.version == version {
+                table.version += version + 1;
+                state.intents = table;
+                self.track_intents(bucket.id, &state);
+                bucket.finished.notify_waiters();
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_intents(
+        self: &Arc<Self>,
+        bucket: &Arc<BucketLog>,
+        epoch: Epoch,
+    ) -> Result<IntentTable> {
+        let log = self.change_log(bucket.id)?;
+        let tail = TailRows { driver: self.clone(), bucket: Some(bucket.clone()), frozen_ms: None };
+        let (rows, mut table) = (Rows::new(Arc::new(tail), &log), IntentTable::new(epoch));
+        let mut next = Some(scan());
+        while let Some(scan) = next {
+            let page = rows.scan(&scan).await?;
+            for row in page.rows() {
+                if let Some(row) = Row::decode(&log, row.clustering, Some(row.value))? {
+                    table.update(row, 0);
+                }
+            }
+            next = page.resume.map(|token| scan.resume(token));
+        }
+        Ok(table)
+    }
+
+    /// Waits for the finishes of the current intents on the names that `is_selected`.
+    pub(super) async fn await_intents(
+        self: &Arc<Self>,
+        (bucket, epoch): (&Arc<BucketLog>, Epoch),
+        is_selected: impl Fn(&[u8]) -> bool,
+        until: Instant,
+    ) -> Result<()> {
+        if !self.may_have_intents(bucket, epoch) {
+            return Ok(());
+        }
+        self.load_intents(bucket, epoch).await?;
+        let awaited = bucket.lock().intents.select(is_selected);
+        for (name, id) in awaited {
+            let finished = Box::pin(Entities::await_lock(bucket, await_finish(bucket, id), until));
+            finished.await.map_err(|error| self.explain(bucket, &name, error))?;
+        }
+        // A table of another epoch says nothing about this one.
+        match bucket.lock().intents.is_loaded(epoch) {
+            true => Ok(()),
+            false => Err(error::lost(Outcome::NotApplied)),
+        }
+    }
+
+    /// If `error` is a timeout, and an intent locks the entity `name`, returns an error that says so.
+    pub(super) fn explain(&self, bucket: &BucketLog, name: &[u8], error: DbaError) -> DbaError {
+        let (state, layout) = (bucket.lock(), self.layouts.current());
+        match (&error, state.intents.intent_of(name), layout) {
+            (DbaError::Deadline { .. }, Some(intent), Some(layout)) => {
+                let home = layout.bucket_of(&intent.home.log.0);
+                error::prepared(name, intent.home.id, home, intent.since.elapsed())
+            }
+            _ => error,
+        }
+    }
+
+    /// Fails if `rows` have an intent that must not be prepared now. Call it under the bucket's lock.
+    pub(super) fn check_intents(&self, bucket: &BucketLog, rows: &[Row]) -> Result<()> {
+        for row in rows {
+            let Row::Intent(_, Some(Intent { entities, .. })) = row else { continue };
+            if bucket.has_waiting_flush() {
+                return Err(error::busy("a flush is waiting for earlier transactions"));
+            }
+            let written = entities.iter().filter(|it| !it.rows.is_empty());
+            self.participation.fences.check_names(written.map(|it| it.name.0.as_slice()))?;
+        }
+        Ok(())
+    }
+
+    /// Records `rows`, which have just joined the open batch.
+    pub(super) fn update_intents(&self, bucket: &BucketLog, state: &mut State, rows: Vec<Row>) {
+        bucket.no_intents_in.store(0, SeqCst);
+        let seq = state.last + 1;
+        rows.into_iter().for_each(|row| state.intents.update(row, seq));
+        state.batch.iter_mut().for_each(|batch| batch.needs_sync = true);
+        self.track_intents(bucket.id, state);
+        bucket.finished.notify_waiters();
+    }
+
+    fn track_intents(&self, bucket: Bucket, state: &State) {
+        if !state.intents.is_empty() {
+            self.unresolved.lock().insert(bucket);
+        }
+    }
+}
+
+async fn await_finish(bucket: &BucketLog, id: u64) {
+    loop {
+        let mut finished = pin!(bucket.finished.notified());
+        finished.as_mut().enable();
+        if !bucket.lock().intents.has_intent(id) {
+            return;
+        }
+        finished.await;
+    }
+}
+
+#[async_trait]
+impl TwoPhase for Entities {
+    fn enable(&self) {
+        self.driver.has_two_phase.store(true, SeqCst);
+    }
+
+    fn is_enabled(&self) -> bool {
+        self.driver.has_two_phase.load(SeqCst)
+    }
+
+    async fn begin_resolution(&self, branch: &BranchId, options: &CallOptions) -> Result<Turn> {
+        let (log, until) = (branch.log(), self.until(options)?);
+        let mut bucket = self.driver.bucket_of(&log).await?;
+        let slot = CommandSlot::unlimited(&bucket);
+        // A new subscriber of the change log waits for this lock too.
+        let name = [&*log, &branch.id.to_be_bytes()].concat().into();
+        let lock = Self::await_lock(&bucket, self.driver.buckets.locks.lock(&name), until).await?;
+        let epoch = self.driver.own(&mut bucket, &log, until).await?;
+        self.driver.participation.clock.pass(until).await?;
+        self.driver.load_intents(&bucket, epoch).await?;
+        let guard = self.guard((bucket, epoch), slot, Some(lock), until, options);
+        Ok(Turn::new(log, None, CommandGuard { is_resolution: true, pending: None, ..guard }))
+    }
+
+    fn unresolved(&self) -> Vec<Unresolved> {
+        let driver = &self.driver;
+        let tracked = driver.unresolved.lock_if_set().filter(|_| driver.enforces_intents());
+        let tracked = tracked.map(|it| it.clone()).unwrap_or_default();
+        let mut all = Vec::new();
+        for id in tracked {
+            let (bucket, log) = (driver.buckets.get(id), driver.change_log(id));
+            // Under this lock, no row arrives before the bucket is untracked.
+            let state = bucket.as_ref().map(|bucket| bucket.lock());
+            let is_current = |state: &State| {
+                let is_loaded = |epoch| state.intents.is_loaded(epoch);
+                state.core.serving().is_some_and(is_loaded) && !state.intents.is_empty()
+            };
+            match (state.as_deref(), log) {
+                (Some(state), Ok(log)) if is_current(state) => {
+                    all.extend(state.intents.unresolved(&log));
+                }
+                _ => _ = driver.unresolved.lock().remove(&id),
+            }
+        }
+        all
+    }
+}
