@@ -6,6 +6,7 @@
 mod blocking;
 mod contents;
 mod snapshot;
+mod transfers;
 pub(crate) mod wallet;
 
 use std::ops::Range;
@@ -19,6 +20,7 @@ pub(crate) use blocking::Operator;
 pub(crate) use contents::{Contents, read_files};
 pub use snapshot::Snapshot;
 pub(crate) use snapshot::{Archive, Saved, take_snapshot, take_snapshots};
+pub(crate) use transfers::check_transfers;
 
 /// The polling interval for backup requests, and the pause after a failed backup.
 const PERIOD: Duration = Duration::from_millis(200);

@@ -13,7 +13,7 @@ use kvs_rng::node::Node;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use super::PERIOD;
+use super::{PERIOD, check_transfers};
 use crate::entities::{Answer, ENTITIES, read_whole};
 use crate::history::{Event, Id, id_of};
 use crate::probes::Probed;
@@ -68,6 +68,9 @@ impl Snapshot {
             let home = kvs.entities().database(world.scenario.home());
             for (name, kind) in ENTITIES {
                 entities.push((name, read_whole(&home, name, kind).await?));
+            }
+            if world.scenario.across_buckets {
+                check_transfers(&kvs).await?;
             }
             world.operations.check_backup(&kvs, self.start_ms).await;
             let Self { node, start_ms, taken, .. } = self.clone();

@@ -129,7 +129,13 @@ impl Client {
         patience: Patience,
     ) -> Option<(Connection, Vec<Reply>)> {
         let world = &self.context.world;
-        let (count, encoded) = (requests.len(), encode(&requests));
+        // An entry of the journal has the names of accounts, and must come back unchanged.
+        let untag = |word: &String| match word.starts_with('{') {
+            true => world.scenario.untag(word.clone(), "redis"),
+            false => word.clone(),
+        };
+        let sent = Vec::from_iter(requests.iter().map(|it| Vec::from_iter(it.iter().map(untag))));
+        let (count, encoded) = (requests.len(), encode(&sent));
         connection.stream.write_all(encoded.as_bytes()).await.ok()?;
         let index = self.log.add(Exchange {
             node: self.context.node,

@@ -83,6 +83,10 @@ pub enum Rule {
     ConfirmedStamps,
     /// A record that changes while its bucket is being copied for the backup stays dirty.
     DirtyKeys,
+    /// A command waits for the intent of a transaction across buckets.
+    PreparedLocks,
+    /// Each step of such a transaction is synced, whatever the durability setting.
+    SyncedSteps,
 }
 
 impl Rule {
@@ -99,6 +103,8 @@ impl Rule {
             Self::LostHeads => Some(Safeguard::LostHeads),
             Self::ConfirmedStamps => Some(Safeguard::ConfirmedStamps),
             Self::DirtyKeys => Some(Safeguard::DirtyKeys),
+            Self::PreparedLocks => Some(Safeguard::PreparedLocks),
+            Self::SyncedSteps => Some(Safeguard::SyncedSteps),
             _ => None,
         }
     }

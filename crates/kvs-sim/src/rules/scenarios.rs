@@ -38,7 +38,24 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         without: Some(rule),
         ..Scenario::new(seed, Some(3)).during(operations)
     };
+    let across_buckets = |faults| Scenario {
+        workloads: vec!["transfers"],
+        across_buckets: true,
+        clients: 0,
+        lasts_ms: 8_000,
+        faults,
+        ..calm.clone()
+    };
     match rule {
+        Rule::PreparedLocks => across_buckets(Vec::new()),
+        // All nodes lose power at once.
+        Rule::SyncedSteps => {
+            let outage = |ms| {
+                let losses = (0..3).map(move |node| (ms, Fault::PowerLoss(node)));
+                losses.chain((0..3).map(move |node| (ms + 200, Fault::Start(node))))
+            };
+            across_buckets([at(2_500), at(6_000)].into_iter().flat_map(outage).collect())
+        }
         // The node that takes over has just been overwritten with the stale rows of a node that was down.
         Rule::OwnKind => {
             let fails = at(1_500);

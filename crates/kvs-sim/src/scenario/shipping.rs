@@ -153,6 +153,7 @@ impl Scenario {
         faults.retain(|(at, _)| *at < self.lasts_ms);
         faults.sort_by_key(|(at, _)| *at);
         let shipping = Some(Shipping { is_standby: true, ..shipping });
-        Some(Self { durable: true, short_logs: self.short_logs, shipping, faults, ..calm })
+        let Self { short_logs, across_buckets, .. } = *self;
+        Some(Self { durable: true, short_logs, across_buckets, shipping, faults, ..calm })
     }
 }

@@ -1,6 +1,6 @@
 //! What the workloads' data satisfies at any point in time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use futures_util::TryStreamExt;
 use kvs::Kvs;
@@ -8,7 +8,7 @@ use kvs_core::Database;
 use kvs_core::entity::EntityName;
 use kvs_sort::board::Cycle;
 
-use crate::backup::read_files;
+use crate::backup::{check_transfers, read_files};
 use crate::boards::Kind;
 use crate::probes::Probed;
 
@@ -16,7 +16,6 @@ use crate::probes::Probed;
 /// [home](crate::Scenario::home) database.
 pub(crate) async fn check_invariants(kvs: &Kvs, home: Database) -> Probed {
     let names: Vec<_> = kvs.entities().all_databases().names("").try_collect().await?;
-    let mut transfers = BTreeMap::<u64, i64>::new();
     for EntityName { name: stored, kind } in names {
         let (database, name) = Database::split(&stored);
         // While database 0 moves, a board and its feed may be in different databases.
@@ -25,19 +24,10 @@ pub(crate) async fn check_invariants(kvs: &Kvs, home: Database) -> Probed {
         match &*kind {
             "directory" => _ = read_files(kvs, &stored).await?,
             "board" if has_feed => check_closings(&kvs.database(database), name).await?,
-            "register" if name.starts_with(b"{bank}.") => {
-                let account = kvs.database(database).register::<Vec<(u64, i64)>>(name);
-                for (id, amount) in account.get().await?.unwrap_or_default() {
-                    *transfers.entry(id).or_default() += amount;
-                }
-            }
             _ => {}
         }
     }
-    match transfers.into_iter().find(|(_, sum)| *sum != 0) {
-        Some((id, sum)) => Err(format!("the postings of transfer {id} add up to {sum}").into()),
-        None => Ok(()),
-    }
+    check_transfers(kvs).await
 }
 
 /// Once the pending closings are delivered, the feed has each closed season once, and no open period.

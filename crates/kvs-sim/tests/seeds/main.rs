@@ -52,7 +52,8 @@ macro_rules! in_parts {
     )*};
 }
 
-// This comes after the macro, which it uses.
+// These come after the macro, which they use.
+mod cross_bucket;
 mod shipping;
 
 /// Runs a seed with all its workloads, and asserts that the cluster was correct and made progress.
