@@ -198,14 +198,17 @@ fn an_audit_that_is_postponed_is_repeated_at_a_steady_interval() {
 }
 
 #[test]
-fn new_blobs_without_a_ttl_cause_no_expiry_audit() {
-    let (_dir, db) = open();
-    fill(&db, 0..600, |_| false);
-    reclaim(&db);
-    fill(&db, 600..1_000, |_| false);
-    let read = counted(&db, Ticker::BlobDbBlobFileBytesRead);
-    reclaim(&db);
-    assert_eq!(counted(&db, Ticker::BlobDbBlobFileBytesRead), read);
+fn only_new_blobs_with_a_ttl_cause_an_expiry_audit() {
+    for has_ttl in [false, true] {
+        let (_dir, db) = open();
+        fill(&db, 0..600, |_| false);
+        reclaim(&db);
+        fill(&db, 600..1_000, |_| has_ttl);
+        let before = counted(&db, Ticker::CompactReadBytes);
+        reclaim(&db);
+        let read = counted(&db, Ticker::CompactReadBytes) - before;
+        assert!(if has_ttl { read >= 1_000 } else { read < 20 }, "{read} values were read");
+    }
 }
 
 #[test]
