@@ -153,5 +153,6 @@ async fn a_typed_client_shares_one_subscription_and_renews_it_after_a_failover()
     }
     let (survivor, _) = &servers[0];
     until_blocked(survivor, 1).await;
-    assert!(survivor.clients().len() <= kvs::client::CONNECTIONS_MAX + 1);
+    // Besides the pool, there is the subscription, and the connection that asks for routing hints.
+    assert!(survivor.clients().len() <= kvs::client::CONNECTIONS_MAX + 2);
 }
