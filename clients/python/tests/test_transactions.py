@@ -114,7 +114,6 @@ def test_a_refusal_changes_nothing(kvs: Kvs, cars: Table) -> None:
         cars.put(2, {"name": "Mini"})
     cases: list[tuple[Any, str | None]] = [
         (tx.table(cars.name).put(2, {"name": "Mini"}), "not_unique"),
-        (tx.delete("elsewhere"), "different_groups"),
         (tx.table(cars.name).put(2, {"id": 3}), None),
         (coins, None),
     ]

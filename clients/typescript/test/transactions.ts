@@ -83,7 +83,6 @@ test("a refused transaction changes nothing, and says why", async () => {
   assert((await fails(table.put(2, { name: "Mini" }), "invalid")) instanceof NotUniqueError);
   for (const [step, code] of [
     [tx.table(table.name).put(2, { name: "Mini" }), "not_unique"],
-    [tx.delete("elsewhere"), "different_groups"],
     [tx.table(table.name).put(2, { id: 3 }), undefined],
     [coins as never, undefined],
   ] as const)

@@ -55,9 +55,6 @@ struct Cli {
     /// Make a quarter of the reads wait for the disk.
     #[arg(long)]
     slow_reads: bool,
-    /// Let transactions span buckets, and remove the hash tags of the transfers.
-    #[arg(long)]
-    across_buckets: bool,
     /// Add the workload `http-shop`. By default, half of the seeds do, unless another option restricts the workloads.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     http: Option<bool>,
@@ -137,9 +134,7 @@ fn main() -> ExitCode {
         if cli.has_bad_disk(seed) {
             scenario = scenario.with_bad_disk();
         }
-        let (slow_reads, across_buckets) =
-            (cli.slow_reads, cli.across_buckets || scenario.across_buckets);
-        let done = run(Scenario { slow_reads, across_buckets, ..scenario });
+        let done = run(Scenario { slow_reads: cli.slow_reads, ..scenario });
         let took = clock.monotonic().saturating_sub(start);
         print_summary(&done, took.as_millis());
         if cli.verbose {
@@ -248,12 +243,11 @@ fn print_violations(run: &Run, cli: &Cli) {
     let read_only =
         cli.read_only_standby.map_or(String::new(), |it| format!(" --read-only-standby={it}"));
     let slow_reads = if cli.slow_reads { " --slow-reads" } else { "" };
-    let across_buckets = if cli.across_buckets { " --across-buckets" } else { "" };
     let short = if cli.short { " --short" } else { "" };
     let http = cli.http.map_or(String::new(), |it| format!(" --http={it}"));
     let bad_disk = cli.bad_disk.map_or(String::new(), |it| format!(" --bad-disk={it}"));
     println!(
-        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{incident}{read_only}{bad_disk}{slow_reads}{across_buckets}{http}{short} --verbose"
+        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{incident}{read_only}{bad_disk}{slow_reads}{http}{short} --verbose"
     );
 }
 

@@ -146,7 +146,11 @@ impl OpenTransaction for Remote {
         names.push(bytes(name));
         let unchanged = sent.unchanged.clone();
         let step = Together { names: names.clone(), unchanged, ..Together::default() };
-        let seen: StepReply = self.send(step).await?;
+        let seen: StepReply = match self.send(step).await {
+            // The caller begins again with this name, and so across buckets if the ring can.
+            Err(DbaError::Apart { .. }) => return Ok(false),
+            seen => seen?,
+        };
         (sent.names, sent.unchanged) = (names, seen.watched);
         Ok(true)
     }

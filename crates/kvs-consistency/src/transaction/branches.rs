@@ -258,8 +258,7 @@ impl Branches {
 
 /// Returns whether transactions on the ring of `store` may span buckets.
 pub(crate) fn may_span_buckets(store: &dyn EntityStore) -> bool {
-    store.as_two_phase().is_some_and(TwoPhase::is_enabled)
-        && store.cluster().supports(&[], Since::Level5)
+    store.as_two_phase().is_some() && store.cluster().supports(&[], Since::Level5)
 }
 
 fn forget(ids: &[u64]) -> Batch {

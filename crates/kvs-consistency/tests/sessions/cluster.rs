@@ -106,15 +106,6 @@ impl Cluster {
 
     /// Starts a cluster with a replication factor of three.
     pub(crate) async fn seeded(nodes: u16, seed: u64) -> Arc<Self> {
-        Self::start(nodes, seed, false).await
-    }
-
-    /// Like [`seeded`](Self::seeded), with transactions across buckets.
-    pub(crate) async fn spanning_buckets(nodes: u16, seed: u64) -> Arc<Self> {
-        Self::start(nodes, seed, true).await
-    }
-
-    async fn start(nodes: u16, seed: u64, spans_buckets: bool) -> Arc<Self> {
         let (env, clock) = Env::manual(1_700_000_000_000, seed);
         let ids: Vec<_> = (0..nodes).map(|_| NodeId::new(&env)).collect();
         let member = |n: u16| {
@@ -146,9 +137,6 @@ impl Cluster {
             let sharding = Sharding::new(logs.owners(), env.clone(), Config::default());
             let handler = EntityHandler::new(logs.entities(), env.clone());
             let region = sharding.start(REGION, handler).unwrap();
-            if spans_buckets {
-                logs.entities().as_two_phase().unwrap().enable();
-            }
             let cross_bucket =
                 CrossBucket::start(logs.entities(), env.clone(), |name, it, limits| {
                     sharding.with_limits(limits).start(name, it).unwrap()

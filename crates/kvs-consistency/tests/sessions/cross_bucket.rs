@@ -7,10 +7,6 @@ use tokio::time::timeout;
 use super::transactions::{check, survive_partitions, transfer};
 use super::*;
 
-async fn cluster(nodes: u16, seed: u64) -> Arc<Cluster> {
-    Cluster::spanning_buckets(nodes, seed).await
-}
-
 /// Waits until no node has an intent or a decision.
 async fn resolved(cluster: &Cluster, nodes: usize) {
     let rows = |n| cluster.logs(n).entities().as_two_phase().unwrap().unresolved().len();
@@ -31,7 +27,7 @@ async fn balances(cluster: &Cluster, n: usize, names: &[String]) -> Vec<i64> {
 
 #[tokio::test(start_paused = true)]
 async fn any_node_can_coordinate_and_nothing_is_left_behind() {
-    let cluster = cluster(5, 1).await;
+    let cluster = Cluster::seeded(5, 1).await;
     let (names, options) = (cluster.strangers(4), CallOptions::default());
     for n in 0..20 {
         let entities = cluster.entities(n % 5);
@@ -48,7 +44,7 @@ async fn any_node_can_coordinate_and_nothing_is_left_behind() {
 #[tokio::test(start_paused = true)]
 async fn no_transaction_is_partially_applied() {
     for seed in 0..4 {
-        let cluster = cluster(5, seed).await;
+        let cluster = Cluster::seeded(5, seed).await;
         survive_partitions(&cluster, cluster.strangers(4)).await;
         resolved(&cluster, 5).await;
     }
@@ -59,7 +55,7 @@ async fn no_transaction_is_partially_applied() {
 async fn a_transaction_is_whole_or_absent_after_any_kill() {
     let mut seen = std::collections::BTreeSet::new();
     for (victim, ms) in (0..3).flat_map(|victim| (0..24).map(move |ms| (victim, ms))) {
-        let cluster = cluster(3, 1).await;
+        let cluster = Cluster::seeded(3, 1).await;
         let names = (0..3).map(|n| cluster.owned_by(n)).collect::<Vec<_>>();
         transfer(cluster.entities(0), &names, (0, 1, 1)).await.unwrap();
         resolved(&cluster, 3).await;
@@ -85,7 +81,7 @@ async fn a_transaction_is_whole_or_absent_after_any_kill() {
 
 #[tokio::test(start_paused = true)]
 async fn many_transactions_on_few_keys_never_deadlock() {
-    let cluster = cluster(3, 1).await;
+    let cluster = Cluster::seeded(3, 1).await;
     let names = &cluster.strangers(6);
     let options = &CallOptions::default().deadline(Duration::from_secs(120));
     // More than may wait at once, and more than a node may have in flight to another.
@@ -103,7 +99,7 @@ async fn many_transactions_on_few_keys_never_deadlock() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_transaction_keeps_its_locks_for_ten_seconds() {
-    let cluster = cluster(3, 1).await;
+    let cluster = Cluster::seeded(3, 1).await;
     let (names, options) = (cluster.strangers(2), CallOptions::default());
     let begin = async || {
         let step = cluster.entities(0).transaction(names.clone(), &options).await.unwrap();
@@ -128,7 +124,7 @@ async fn a_slow_transaction_keeps_its_locks_for_ten_seconds() {
 
 #[tokio::test(start_paused = true)]
 async fn watches_and_undeclared_keys_work_in_any_bucket() {
-    let cluster = cluster(3, 1).await;
+    let cluster = Cluster::seeded(3, 1).await;
     let (names, options) = (cluster.strangers(3), CallOptions::default());
     let entities = cluster.entities(0);
     // An undeclared key can't wait for its bucket's first owner.
@@ -150,7 +146,7 @@ async fn watches_and_undeclared_keys_work_in_any_bucket() {
 
 #[tokio::test(start_paused = true)]
 async fn a_transaction_beyond_the_limits_changes_nothing() {
-    let cluster = cluster(3, 1).await;
+    let cluster = Cluster::seeded(3, 1).await;
     let (names, options) = (cluster.strangers(3), CallOptions::default());
     let step = cluster.entities(0).transaction(names.clone(), &options).await.unwrap();
     let (text, large) = ("x".repeat(3 << 20), |name: &str| step.register::<String>(name));
@@ -163,7 +159,7 @@ async fn a_transaction_beyond_the_limits_changes_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_session_sees_its_transaction_in_every_bucket() {
-    let cluster = cluster(3, 1).await;
+    let cluster = Cluster::seeded(3, 1).await;
     let (names, session) = (cluster.strangers(4), Session::new());
     for round in 1..=10 {
         let step = cluster.entities(0).transaction(names.clone(), &of(&session)).await.unwrap();

@@ -58,9 +58,6 @@ async fn any_node_can_run_a_transaction_within_a_bucket() {
     }
     for n in 0..5 {
         let entities = cluster.entities(n);
-        let apart = entities.transaction(["a", "b", "c"], &options).await.err();
-        assert!(matches!(apart, Some(DbaError::Apart { .. })), "{apart:?}");
-
         let watched = entities.watch(&*names[0], &options).await.unwrap();
         let unchanged = vec![(names[0].as_bytes().into(), watched)];
         let other = cluster.entities((n + 1) % 5);

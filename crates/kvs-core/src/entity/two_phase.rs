@@ -164,12 +164,6 @@ pub enum Awaited {
 /// - A flush keeps the decisions.
 #[async_trait]
 pub trait TwoPhase: Send + Sync {
-    /// Makes the store enforce intents. Call it before the first command.
-    fn enable(&self);
-
-    /// Returns whether it was [enabled](Self::enable).
-    fn is_enabled(&self) -> bool;
-
     /// Locks `branch` against concurrent resolutions, without locking any entity. The writes under this lock complete what was admitted
     /// earlier, so neither a full disk nor a full queue, a fence or a block on writes refuses them.
     async fn begin_resolution(&self, branch: &BranchId, options: &CallOptions) -> Result<Turn>;

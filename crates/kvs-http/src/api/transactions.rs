@@ -4,7 +4,6 @@ use axum::extract::{FromRequest, Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use kvs::Database;
-use kvs::cluster::group;
 use kvs::entities::Bytes;
 use kvs_frontend::access::check_key;
 use kvs_frontend::access::users::User;
@@ -12,7 +11,6 @@ use kvs_frontend::cluster::is_standby;
 
 use crate::app::App;
 use crate::auth::Caller;
-use crate::error::ErrorCode;
 use crate::idempotency::RequestKey;
 use crate::operation::{Describe, Operation};
 use crate::request::{FullBody, JsonBody, Store};
@@ -64,7 +62,7 @@ async fn run(
     StepsBody(steps, json): StepsBody,
 ) -> ApiResult<OwnerResponse> {
     let database = kvs.selected_database();
-    check_steps(&user, database, &steps)?;
+    check_rights(&user, database, &steps)?;
     if steps.iter().any(Step::is_write) && is_standby(&kvs) {
         return Err(kvs::DbaError::Standby.into());
     }
@@ -76,10 +74,8 @@ async fn run(
     forward::run(app.transactions.get(), kvs.entities(), &steps, message).await.map(OwnerResponse)
 }
 
-/// Checks the user's rights to each step, and that all keys are in one group. One node could combine any keys, but such a program
-/// would break when a second node joins.
-fn check_steps(user: &User, database: Database, steps: &[Step]) -> ApiResult<()> {
-    let first = steps.first().map_or("", Step::key);
+/// Checks the user's rights to each step.
+fn check_rights(user: &User, database: Database, steps: &[Step]) -> ApiResult<()> {
     for (index, step) in steps.iter().enumerate() {
         let key = step.key();
         for &right in step.rights() {
@@ -87,20 +83,8 @@ fn check_steps(user: &User, database: Database, steps: &[Step]) -> ApiResult<()>
                 .and_then(|()| check_key(user, right, database, key.as_bytes()))
                 .map_err(|denied| forbidden(denied).at_step(index))?;
         }
-        if database.is_zero() && group_of(key) != group_of(first) {
-            let refused = ApiError::bad_request(format!(
-                "{key:?} and {first:?} are in different groups; nothing was done. Give the keys the same hash tag, as in \
-                 \"{{ann}}/coins\" and \"{{ann}}/items\", or use a database other than 0"
-            ));
-            return Err(refused.with_code(ErrorCode::DifferentGroups).at_step(index));
-        }
     }
     Ok(())
-}
-
-/// Returns the part of a key that decides its bucket.
-fn group_of(key: &str) -> &[u8] {
-    group(key.as_bytes()).unwrap_or(key.as_bytes())
 }
 
 /// Returns the route. Its handler checks the rights, and charges the values that it reads to the budget for replies.

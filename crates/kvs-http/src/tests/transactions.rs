@@ -234,8 +234,7 @@ async fn a_refused_step_changes_nothing() {
     expect(&at, ("get", "/v1/registers/coins?db=1", "", ""), 200, "100").await;
 
     let groups = body(r#"{"get":{"key":"{ann}/coins"}},{"get":{"key":"{bob}/coins"}}"#);
-    expect(&at, ("post", PATH, "", &groups), 400, "different_groups").await;
-    expect(&at, ("post", PATH, "", &groups.replace("bob}", "ann}2")), 200, "").await;
+    expect(&at, ("post", PATH, "", &groups), 200, "").await;
 }
 
 #[tokio::test]

@@ -131,10 +131,10 @@ async fn a_database_is_atomic_and_ordered_through_every_node() {
         assert_pipelines_keep_their_order(&mut raw, &mut connect_to(there, 1).await).await;
     }
     let mut raw = connect_to(&servers[0], 1).await;
-    let refused = ask(&mut raw, "MULTI|SET a 1|SELECT 0|SET b 1|EXEC").await;
-    assert!(refused.contains("-CROSSSLOT Keys of different databases"), "{refused}");
-    let refused = ask(&mut raw, "SELECT 0|MSETNX a 1 b 1 c 1").await;
-    assert!(refused.contains("-CROSSSLOT") && refused.contains("add /1"), "{refused}");
+    let replies = ask(&mut raw, "MULTI|SET one 1|SELECT 0|SET zero 0|EXEC").await;
+    assert!(!replies.contains('-'), "{replies}");
+    let replies = ask(&mut raw, "MGET zero one|SELECT 1|MGET zero one").await;
+    assert_eq!(replies, "*2 $1 0 $-1 +OK *2 $-1 $1 1");
     join_all(nodes.iter().map(Kvs::shutdown)).await;
 }
 

@@ -386,8 +386,8 @@ async fn scripts_work_through_any_node() {
     add(&mut second, 4).await;
 
     let across = eval("for n = 0, 19 do redis.pcall('DEL', '{' .. n .. '}a') end", &[]);
-    assert!(second.replies_to(&across).await.starts_with("-CROSSSLOT"));
-    add(&mut second, 6).await;
+    assert_eq!(second.replies_to(&across).await, "$-1\r\n");
+    add(&mut second, 4).await;
     let in_database = format!("SELECT 1\r\nEVALSHA {digest} 0 x y\r\n");
     assert_eq!(first.replies_to(&in_database).await, "+OK\r\n:2\r\n");
     assert_eq!(second.replies_to(&in_database).await, "+OK\r\n:4\r\n");

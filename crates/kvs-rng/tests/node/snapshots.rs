@@ -171,7 +171,6 @@ async fn write_log(machines: &[Machine], name: &str, key: Vec<u8>, value: Vec<u8
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_has_the_rows_of_the_intents_whose_decisions_it_has() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    machines.iter().for_each(|it| it.node().entities().as_two_phase().unwrap().enable());
     let (store, mut expected) = (machines[0].node().entities(), Content::new());
     let mut names = Vec::from_iter((0..12).map(|n| format!("wallet {n}")));
     names.sort_by_key(|name| store.cluster().part_of(name.as_bytes()));

@@ -46,7 +46,7 @@ fn every_node_accepts_transactions_on_any_keys() {
 }
 
 #[test]
-fn a_cluster_rejects_keys_with_different_hash_tags() {
+fn a_command_on_several_keys_needs_no_hash_tag() {
     let cluster = Cluster::start(3, &[]);
     let mut connection = connect(cluster.resp_addrs()[0], 0).unwrap();
     let set = |key: fn(u64) -> String| {
@@ -59,8 +59,9 @@ fn a_cluster_rejects_keys_with_different_hash_tags() {
     let mut step = pipe();
     step.add_command(set(|n| format!("{{match}}{n}")));
     assert_eq!(execute::<(u64,)>(&step, &mut connection), (1,));
-    let refused = set(|n| format!("match {n}")).query::<u64>(&mut connection).unwrap_err();
-    assert_eq!(refused.code(), Some("CROSSSLOT"), "{refused}");
+    for is_set in [true, false] {
+        assert_eq!(set(|n| format!("match {n}")).query::<bool>(&mut connection).unwrap(), is_set);
+    }
 }
 
 #[test]

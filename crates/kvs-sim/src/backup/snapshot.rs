@@ -69,9 +69,7 @@ impl Snapshot {
             for (name, kind) in ENTITIES {
                 entities.push((name, read_whole(&home, name, kind).await?));
             }
-            if world.scenario.across_buckets {
-                check_transfers(&kvs).await?;
-            }
+            check_transfers(&kvs).await?;
             world.operations.check_backup(&kvs, self.start_ms).await;
             let Self { node, start_ms, taken, .. } = self.clone();
             Ok(Saved { node, start_ms, taken, records, entities })

@@ -43,9 +43,8 @@ pub const ENTITIES: [(&str, Kind); 5] = [
 ];
 
 /// Starts entity execution on `node`, `without` a rule if one is given, and returns the node's store.
-pub(crate) fn start(node: Node, without: Option<Rule>, across_buckets: bool) -> Kvs {
+pub(crate) fn start(node: Node, without: Option<Rule>) -> Kvs {
     let (mut owners, mut entities) = (node.owners(), node.entities());
-    entities.as_two_phase().filter(|_| across_buckets).inspect(|store| store.enable());
     match without {
         Some(Rule::CommandIds) => entities = Arc::new(WithoutCommandIds(entities)),
         Some(Rule::NamedOwners) => owners = Arc::new(WithoutOwners(owners)),

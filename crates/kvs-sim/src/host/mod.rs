@@ -89,7 +89,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     if world.scenario.without == Some(Rule::SlowTransfers) {
         node.logs().ignore_transfers();
     }
-    let kvs = entities::start(node, world.scenario.without, world.scenario.across_buckets);
+    let kvs = entities::start(node, world.scenario.without);
     let node = kvs.node().ok_or("the store has no node")?;
     let context = Context::new(world, index, start, &kvs, &env);
     let process = Process { world, machine, index, start, node, context };

@@ -37,7 +37,11 @@ impl Request {
 
 /// A running port. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Port(Arc<InMemoryPort>);
+pub(crate) struct Port {
+    server: Arc<InMemoryPort>,
+    /// Whether the shop's keys lose their hash tag.
+    is_untagged: bool,
+}
 
 impl Port {
     /// Starts the port of `node`, if it has one in this scenario.
@@ -46,15 +50,21 @@ impl Port {
         (scenario.has_http() && !scenario.is_embedded(node)).then(|| {
             // A suspend may outlast the default window.
             let options = Options { id_window: IdempotencyKey::WINDOW_MAX, ..Options::default() };
-            Self(Arc::new(InMemoryPort::start(kvs, options).expect("the window is valid")))
+            let server = Arc::new(InMemoryPort::start(kvs, options).expect("the window is valid"));
+            Self { server, is_untagged: scenario.is_untagged() }
         })
     }
 
     /// Sends `request` on a new connection. Hangs up and returns `None` if no response arrives in time.
     pub(super) async fn send(&self, request: &Request, timeout_ms: u64) -> Option<Response> {
-        let ((mut ours, theirs), server) = (duplex(BUFFER_BYTES), self.0.clone());
+        let ((mut ours, theirs), server) = (duplex(BUFFER_BYTES), self.server.clone());
         drop(spawn(async move { server.serve(theirs).await }));
-        ours.write_all(request.0.as_bytes()).await.ok()?;
+        let request = match self.is_untagged {
+            // The body keeps its length.
+            true => request.0.replace("{shop}", "(shop)").replace("%7Bshop%7D", "(shop)"),
+            false => request.0.clone(),
+        };
+        ours.write_all(request.as_bytes()).await.ok()?;
         let mut text = String::new();
         timeout(Duration::from_millis(timeout_ms), ours.read_to_string(&mut text))
             .await

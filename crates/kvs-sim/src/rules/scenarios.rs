@@ -40,7 +40,6 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
     };
     let across_buckets = |faults| Scenario {
         workloads: vec!["transfers"],
-        across_buckets: true,
         clients: 0,
         lasts_ms: 8_000,
         faults,

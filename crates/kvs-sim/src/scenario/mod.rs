@@ -82,8 +82,6 @@ pub struct Scenario {
     pub short_logs: bool,
     /// Whether a quarter of the reads wait for the disk, so that entities are cold.
     pub slow_reads: bool,
-    /// Whether transactions may span buckets. The workloads of transfers then use no hash tags.
-    pub across_buckets: bool,
     /// The feature level of the ring, unless an upgrade is among the operations.
     pub level: Level,
     /// The drill that follows the final reads, if any.
@@ -174,7 +172,6 @@ impl Scenario {
             skips_outgoing: false,
             short_logs,
             slow_reads: false,
-            across_buckets: false,
             level: Level::LATEST,
             drill: Drill::draw(seed, zones),
             workloads: workloads::of_seed(seed),
@@ -206,7 +203,6 @@ impl Scenario {
             skips_outgoing: false,
             short_logs: false,
             slow_reads: false,
-            across_buckets: false,
             level: Level::LATEST,
             drill: None,
             workloads: Vec::new(),
@@ -253,7 +249,7 @@ impl Scenario {
 
     /// Returns whether transactions can span buckets from the start, so that the workloads need no hash tags.
     pub(crate) fn is_untagged(&self) -> bool {
-        self.across_buckets && self.starts_at_latest_level()
+        self.starts_at_latest_level()
     }
 
     /// Returns `text` with the hash tag `tag` turned into a plain prefix, if the scenario [is untagged](Self::is_untagged).

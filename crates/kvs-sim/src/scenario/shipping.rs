@@ -153,7 +153,7 @@ impl Scenario {
         faults.retain(|(at, _)| *at < self.lasts_ms);
         faults.sort_by_key(|(at, _)| *at);
         let shipping = Some(Shipping { is_standby: true, ..shipping });
-        let Self { short_logs, across_buckets, .. } = *self;
-        Some(Self { durable: true, short_logs, across_buckets, shipping, faults, ..calm })
+        let Self { short_logs, .. } = *self;
+        Some(Self { durable: true, short_logs, shipping, faults, ..calm })
     }
 }

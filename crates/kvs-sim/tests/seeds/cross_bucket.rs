@@ -4,15 +4,15 @@ use kvs_sim::operations::Operation;
 
 use super::*;
 
-const WORKLOADS: [&str; 2] = ["transfers", "redis-transfers"];
+const WORKLOADS: [&str; 3] = ["transfers", "redis-transfers", "http-shop"];
 
 fn scenario(seed: u64, nodes: Option<usize>) -> Scenario {
-    Scenario { workloads: WORKLOADS.into(), across_buckets: true, ..Scenario::new(seed, nodes) }
+    Scenario { workloads: WORKLOADS.into(), ..Scenario::new(seed, nodes) }
 }
 
 fn survive(scenario: Scenario) -> Run {
     let run = run(scenario);
-    assert!(run.violations.is_empty(), "{} --across-buckets", report(&run));
+    assert!(run.violations.is_empty(), "{}", report(&run));
     run
 }
 

@@ -59,7 +59,7 @@ impl CrossBucket {
         env: Env,
         start_region: impl FnOnce(&str, BranchHandler, Config) -> EntityRegion,
     ) -> Option<Arc<Self>> {
-        store.as_two_phase().filter(|store| store.is_enabled())?;
+        store.as_two_phase()?;
         let mut limits = Config::default();
         limits.calls_max = 2 * WAITING_MAX;
         (limits.callers_max, limits.mailbox_max) = (limits.calls_max, 1 << 16);

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::atomic::Ordering;
 
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
@@ -17,7 +16,6 @@ use kvs_core::{Order, Result, StoredRow};
 use super::format::{self, Head};
 use super::rows;
 use crate::hash::Bucket;
-use crate::layout::{Layout, Level};
 use crate::log::{Entry, Logs, Position, Writes, error};
 
 /// The maximum number of rows in a page. A page also ends once it has `PAGE_BYTES`.
@@ -54,11 +52,6 @@ impl Logs {
             Row::Decision(..) => None,
         }));
         StoredBucket::open(snapshot, bucket).await?.page(upto, after, &intents).await
-    }
-
-    /// Returns whether a snapshot under `layout` may have intents.
-    pub(crate) fn may_have_intents(&self, layout: &Layout) -> bool {
-        self.driver.has_two_phase.load(Ordering::SeqCst) && layout.level() >= Level::V5
     }
 
     /// Reads a bucket's intents and decisions in a snapshot as of entry `upto`.

@@ -78,8 +78,6 @@ pub(crate) struct Driver {
     pub(crate) watches: Watches,
     pub(crate) builds: RecentBuilds,
     pub(crate) change_logs: ChangeLogNames,
-    /// Whether the node takes part in transactions across buckets.
-    pub(crate) has_two_phase: AtomicBool,
     /// The buckets in which this node may own intents or decisions.
     pub(crate) unresolved: RareCell<BTreeSet<Bucket>>,
     schedules: Schedules,
@@ -164,7 +162,6 @@ impl Driver {
             buckets,
             writer,
             change_logs: ChangeLogNames::default(),
-            has_two_phase: AtomicBool::new(false),
             unresolved: RareCell::default(),
             schedules: Schedules::default(),
             dispatch: Dispatch::new(lanes),

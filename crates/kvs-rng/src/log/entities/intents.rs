@@ -37,7 +37,7 @@ pub(super) fn rows_in(writes: &[(Arc<[u8]>, Batch)]) -> Result<Vec<Row>> {
 
 impl Driver {
     pub(crate) fn enforces_intents(&self) -> bool {
-        self.has_two_phase.load(SeqCst) && !self.is_standby()
+        !self.is_standby()
     }
 
     /// The check that needs no lock.
@@ -50,7 +50,7 @@ impl Driver {
     /// Fails if a command that `ignores_intents`, because it began on a standby, would write after the promotion.
     pub(super) fn check_promotion(&self, ignores_intents: bool) -> Result<()> {
         let is_primary = || self.layouts.current().is_some_and(|layout| !layout.is_standby());
-        if ignores_intents && self.has_two_phase.load(SeqCst) && is_primary() {
+        if ignores_intents && is_primary() {
             return Err(error::unavailable("it was a standby when the command began"));
         }
         Ok(())
@@ -210,14 +210,6 @@ async fn await_finish(bucket: &BucketLog, id: u64) {
 
 #[async_trait]
 impl TwoPhase for Entities {
-    fn enable(&self) {
-        self.driver.has_two_phase.store(true, SeqCst);
-    }
-
-    fn is_enabled(&self) -> bool {
-        self.driver.has_two_phase.load(SeqCst)
-    }
-
     async fn begin_resolution(&self, branch: &BranchId, options: &CallOptions) -> Result<Turn> {
         let (log, until) = (branch.log(), self.until(options)?);
         let mut bucket = self.driver.bucket_of(&log).await?;

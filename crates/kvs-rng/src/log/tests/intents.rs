@@ -15,11 +15,8 @@ use crate::tests::disk::Gauge;
 const NAME: &str = "counter";
 const ID: u64 = 7;
 
-/// Returns the store of node `n`, which enforces intents from now on.
 fn store(cluster: &Cluster, n: usize) -> Arc<dyn EntityStore> {
-    let store = cluster.logs(n).unwrap().entities();
-    store.as_two_phase().unwrap().enable();
-    store
+    cluster.logs(n).unwrap().entities()
 }
 
 fn branch(store: &dyn EntityStore) -> BranchId {

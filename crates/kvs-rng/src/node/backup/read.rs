@@ -19,7 +19,7 @@ use crate::bytes::Bytes;
 use crate::coordinator::Coordinator;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::Layout;
+use crate::layout::{Layout, Level};
 use crate::log::Position;
 use crate::log::shipping::Offsets;
 use crate::log::tails::{Tail, lowest_complete, voters};
@@ -124,7 +124,7 @@ impl Reader<'_> {
         match self.cursor.step {
             Step::ChoosePosition => {
                 let upto = self.position_of(bucket).await?;
-                if self.snapshots.logs.may_have_intents(layout) {
+                if layout.level() >= Level::V5 {
                     self.read_decisions(bucket, upto).await?;
                 }
                 self.cursor.step = Step::Entities(upto);
