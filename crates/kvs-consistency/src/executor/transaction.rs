@@ -14,7 +14,7 @@ use crate::registry::Command;
 use crate::reply::Answer;
 use crate::routing::Entities;
 use crate::routing::database::view;
-use crate::transaction::{LockSet, OpenTransaction, refused};
+use crate::transaction::{LockSet, OpenTransaction, ended};
 
 /// The maximum number of attempts of [`Executor::transact`].
 const ATTEMPTS_MAX: u32 = 100;
@@ -30,8 +30,8 @@ const BACKOFF: Backoff = Backoff::from_millis(4, 500);
 /// A transaction holds the locks of its entities, so keep it short. Use only its own handles for those entities: a
 /// command through the store's handles, or a second transaction in the same task, would deadlock with it.
 ///
-/// On a cluster of several nodes, all its entities must be in one bucket ([`Apart`](kvs_core::DbaError::Apart)). If
-/// another process owns them, that process holds the locks for up to 2 seconds between commands and 10 seconds in
+/// On a cluster, its entities may be in up to 64 buckets. With several, it may write 4 MiB and take 10 seconds, and the ring needs
+/// feature level 5 ([`Apart`](kvs_core::DbaError::Apart)). If another process owns the entities, that process holds the locks for up to 2 seconds between commands and 10 seconds in
 /// total. After that, or after a failover, a concurrent change makes the
 /// transaction fail with a [conflict](kvs_core::DbaError::is_conflict). [`Executor::transact`] retries those.
 ///
@@ -200,7 +200,7 @@ pub(super) struct Handles {
 impl Handles {
     /// Runs a command whose size and arguments have been checked.
     pub(super) async fn run_checked(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
-        let open = self.open.upgrade().ok_or_else(|| refused("the transaction has ended"))?;
+        let open = self.open.upgrade().ok_or_else(ended)?;
         let Some(locks) = &self.locks else { return open.run(name, command).await };
         locks.hold(&*open, name).await?;
         open.run(name, command).await.inspect_err(|error| locks.fail(error))

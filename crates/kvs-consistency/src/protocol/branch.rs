@@ -1,10 +1,24 @@
 //! The messages of a transaction across buckets. Only nodes send them, each to the owner of a bucket's change log.
 
+use kvs_core::Result;
 use kvs_core::codec::Bytes;
 use kvs_core::internal::two_phase::BranchId;
+use kvs_core::limits::{at_most, transaction_bytes_max};
 use serde::{Deserialize, Serialize};
 
 use super::transaction::Watched;
+
+/// The maximum size of a transaction's writes.
+pub(crate) const BYTES_MAX: usize = 4 << 20;
+
+/// Fails if a transaction across buckets can't write this many `bytes`.
+pub(crate) fn check_bytes(bytes: usize) -> Result<()> {
+    let what = "the size in bytes of a transaction whose keys have no common hash tag";
+    Ok(at_most(what, bytes, BYTES_MAX.min(transaction_bytes_max()))?)
+}
+
+/// The clustering key and the value of each row of an entity.
+pub(crate) type Exported = Vec<(Bytes, Bytes)>;
 
 /// A message to the owner of a branch. New variants go at the end.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -38,6 +52,12 @@ pub(crate) enum Step {
     Prepare { home: BranchId, time_ms: u64 },
     /// Commits home's writes with the decision, and ends the lease. Reply: `()`.
     Decide { branches: Vec<BranchId> },
+    /// Reads the source of a copy or a rename. Reply: [`Exported`].
+    Export { name: Bytes, time_ms: u64 },
+    /// Replaces the entity `name` with the `rows` of `from`. Reply: [`Ran`].
+    Import { name: Bytes, from: Bytes, rows: Exported, is_moved: bool, time_ms: u64 },
+    /// Deletes the source of a rename. Reply: [`Ran`].
+    RemoveMoved { name: Bytes },
 }
 
 /// A new branch.
@@ -88,6 +108,18 @@ mod tests {
             (step(Step::Confirm), b"\x01\x07\x03"),
             (step(Step::Prepare { home: home.clone(), time_ms }), b"\x01\x07\x04\x01n\x07\x09"),
             (step(Step::Decide { branches: vec![home] }), b"\x01\x07\x05\x01\x01n\x07"),
+            (step(Step::Export { name: name(), time_ms }), b"\x01\x07\x06\x01n\x09"),
+            (
+                step(Step::Import {
+                    name: name(),
+                    from: name(),
+                    rows: Vec::new(),
+                    is_moved: true,
+                    time_ms,
+                }),
+                b"\x01\x07\x07\x01n\x01n\0\x01\x09",
+            ),
+            (step(Step::RemoveMoved { name: name() }), b"\x01\x07\x08\x01n"),
             (Request::Renew { id }, b"\x02\x07"),
             (Request::Release { id }, b"\x03\x07"),
             (Request::Finish { id, commits: true }, b"\x04\x07\x01"),

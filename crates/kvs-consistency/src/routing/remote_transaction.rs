@@ -26,7 +26,7 @@ use crate::protocol::lease::{Granted, LeaseCommand};
 use crate::protocol::transaction::{StepReply, Together, Unchanged, bytes};
 use crate::registry::{Command, Failure, may_be_unsupported};
 use crate::reply::Answer;
-use crate::transaction::{Names, OpenTransaction, failed, refused};
+use crate::transaction::{Names, OpenTransaction, ended, failed};
 
 /// The maximum number of commands. Their total cost is quadratic in their number.
 const COMMANDS_MAX: usize = 1_000;
@@ -119,7 +119,7 @@ impl OpenTransaction for Remote {
         let State { sent, failed, .. } = &mut *state;
         match failed {
             Some(error) if error.is_conflict() => return Err(self::failed(error)),
-            Some(_) => return Err(refused("the transaction has ended")),
+            Some(_) => return Err(ended()),
             None => {}
         }
         match self.next(sent, name, &command).await {
@@ -162,7 +162,7 @@ impl OpenTransaction for Remote {
 
     async fn commit(&self) -> Result<()> {
         let mut state = self.state.lock().await;
-        if let Some(error) = state.failed.replace(refused("the transaction has ended")) {
+        if let Some(error) = state.failed.replace(ended()) {
             return Err(error);
         }
         let sent = std::mem::take(&mut state.sent);

@@ -151,16 +151,35 @@ impl Branches {
     ) -> Result<Answer> {
         let (store, env) = (&*self.store, &self.env);
         let end = async || transaction.end().await?.resume(store, options).await;
+        let ran = async |answer: Answer| {
+            let written_bytes = transaction.written_bytes().await;
+            Ok(Answer::value(Ran { answer: Bytes(answer.into_bytes()), written_bytes }))
+        };
         let submitted = match step {
             Step::Run { name, command, time_ms } => {
                 transaction.freeze_at(time_ms).await;
                 let answer =
                     transaction.run(&name.0.into(), Command::from_bytes(&command.0)?).await?;
-                let written_bytes = transaction.written_bytes().await;
-                return Ok(Answer::value(Ran {
-                    answer: Bytes(answer.into_bytes()),
-                    written_bytes,
-                }));
+                return ran(answer).await;
+            }
+            Step::Export { name, time_ms } => {
+                transaction.freeze_at(time_ms).await;
+                return transaction.open().await?.export(&name.0.into()).await.map(Answer::value);
+            }
+            Step::Import { name, from, rows, is_moved, time_ms } => {
+                transaction.freeze_at(time_ms).await;
+                let (mut open, name) = (transaction.open().await?, name.0.into());
+                let answer =
+                    open.import(store, (from, rows), &name, is_moved, transaction.env()).await?;
+                drop(open);
+                return ran(answer).await;
+            }
+            Step::RemoveMoved { name } => {
+                let (mut open, name) = (transaction.open().await?, Arc::from(name.0));
+                open.admit_move(store, &name).await?;
+                open.remove_moved(&name).await?;
+                drop(open);
+                return ran(Answer::value(())).await;
             }
             Step::Extend { name } => {
                 return transaction.try_lock(&name.0.into()).await.map(Answer::value);

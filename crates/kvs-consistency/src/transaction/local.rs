@@ -6,10 +6,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use kvs_core::env::{Clock, Env};
 use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
-use tokio::sync::Mutex;
+use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard};
 
 use super::open::Open;
-use super::{Names, OpenTransaction, may_span_buckets, record_build, refused};
+use super::{Names, OpenTransaction, ended, may_span_buckets, record_build};
 use crate::protocol::BuildCommand;
 use crate::protocol::transaction::Unchanged;
 use crate::registry::{Command, Failure};
@@ -87,10 +87,23 @@ impl Local {
         });
     }
 
+    /// Returns the environment of the commands.
+    pub(super) fn env(&self) -> &Env {
+        self.frozen.get().unwrap_or(&self.env)
+    }
+
+    /// Returns the locks and writes. After an error in them, the caller must end the transaction.
+    pub(super) async fn open(&self) -> Result<MappedMutexGuard<'_, Open>> {
+        let open = MutexGuard::try_map(self.state.lock().await, |state| match state {
+            State::Open(open) => Some(open),
+            _ => None,
+        });
+        open.map_err(|_state| ended())
+    }
+
     /// Returns the size of the writes, if there are any.
-    pub(super) async fn written_bytes(&self) -> Option<usize> {
-        let State::Open(open) = &*self.state.lock().await else { return None };
-        open.written_bytes()
+    pub(crate) async fn written_bytes(&self) -> Option<usize> {
+        self.open().await.ok()?.written_bytes()
     }
 
     /// Ends the transaction, and returns its locks and writes unless it has failed.
@@ -98,7 +111,7 @@ impl Local {
         match std::mem::replace(&mut *self.state.lock().await, State::Ended) {
             State::Open(open) => Ok(open),
             State::Failed(error) => Err(error),
-            State::Ended => Err(refused("the transaction has ended")),
+            State::Ended => Err(ended()),
         }
     }
 
@@ -112,7 +125,7 @@ impl OpenTransaction for Local {
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
         let mut state = self.state.lock().await;
         let State::Open(open) = &mut *state else {
-            return Err(refused("the transaction has ended"));
+            return Err(ended());
         };
         if let Err(error) = command.check_level(&*self.store, name) {
             return Ok(Failure::from(error).into());
@@ -125,8 +138,7 @@ impl OpenTransaction for Local {
         {
             record_build(&*self.store, name);
         }
-        let ran =
-            open.run(&*self.store, name, command, self.frozen.get().unwrap_or(&self.env)).await;
+        let ran = open.run(&*self.store, name, command, self.env()).await;
         if let Err(error) = &ran {
             *state = State::Failed(failed(error));
         }
@@ -134,13 +146,10 @@ impl OpenTransaction for Local {
     }
 
     async fn try_lock(&self, name: &Arc<[u8]>) -> Result<bool> {
-        match &mut *self.state.lock().await {
-            State::Open(open) => match open.try_lock(&*self.store, name).await {
-                // The caller begins again with this name, and so across buckets.
-                Err(DbaError::Apart { .. }) if may_span_buckets(&*self.store) => Ok(false),
-                locked => locked,
-            },
-            _ => Err(refused("the transaction has ended")),
+        match self.open().await?.try_lock(&*self.store, name).await {
+            // The caller begins again with this name, and so across buckets.
+            Err(DbaError::Apart { .. }) if may_span_buckets(&*self.store) => Ok(false),
+            locked => locked,
         }
     }
 

@@ -23,7 +23,7 @@ pub(crate) use leases::Leases;
 pub(crate) use local::{begin, failed};
 pub use lock_set::LockSet;
 use open::Open;
-pub(crate) use open::check_movable;
+pub(crate) use open::{check_movable, is_copied};
 pub(crate) use step::start;
 
 /// The names of a transaction's entities, in lock order.
@@ -83,6 +83,11 @@ pub(crate) fn refused(reason: impl Into<String>) -> DbaError {
         outcome: Outcome::NotApplied,
         is_retryable: false,
     }
+}
+
+/// Creates the error for a command that follows the commit, or an error that has ended the transaction.
+pub(crate) fn ended() -> DbaError {
+    refused("the transaction has ended")
 }
 
 /// Creates the error of a transaction that has changed nothing, and may succeed later.

@@ -174,3 +174,32 @@ async fn a_session_sees_its_transaction_in_every_bucket() {
         assert_eq!(join_all(reads.map(read)).await, [Some(round); 12]);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn entities_are_renamed_and_copied_across_buckets() {
+    let cluster = Cluster::seeded(5, 1).await;
+    let (names, options) = (cluster.strangers(4), CallOptions::default());
+    let [source, renamed, copied, missing] = [0, 1, 2, 3].map(|n| names[n].as_str());
+    let entities = cluster.entities(0);
+    for (name, goals) in [(source, 1..4), (renamed, 10..20)] {
+        for goal in goals {
+            entities.feed::<u64>(name).add(&goal).await.unwrap();
+        }
+    }
+    let step = entities.transaction(names.clone(), &options).await.unwrap();
+    step.feed::<u64>(source).add(&4).await.unwrap();
+    assert!(step.rename(source, renamed).await.unwrap());
+    assert!(step.copy(renamed, copied).await.unwrap());
+    assert!(!step.rename(missing, copied).await.unwrap());
+    step.commit().await.unwrap();
+    for (name, expected) in [(source, &[][..]), (renamed, &[4, 3, 2, 1]), (copied, &[4, 3, 2, 1])] {
+        let feed = cluster.entities(1).feed::<u64>(name);
+        let goals: Vec<u64> = feed.all(None).map_ok(|it| it.value).try_collect().await.unwrap();
+        assert_eq!(goals, expected, "{name}");
+    }
+
+    entities.register::<String>(source).set(&"x".repeat(5 << 20)).await.unwrap();
+    let step = entities.transaction(names.clone(), &options).await.unwrap();
+    assert!(matches!(step.rename(source, missing).await, Err(DbaError::Limit(_))));
+    assert_eq!(step.commit().await.unwrap_err().outcome(), Outcome::NotApplied);
+}

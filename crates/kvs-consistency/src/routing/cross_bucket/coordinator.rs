@@ -9,25 +9,26 @@ use futures_util::future::{join, join_all};
 use kvs_core::codec::Bytes;
 use kvs_core::env::{Background, spawn, uncancelled};
 use kvs_core::internal::two_phase::BranchId;
-use kvs_core::limits::{at_most, transaction_bytes_max};
+use kvs_core::limits::at_most;
 use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{BYTES_MAX, CrossBucket};
-use crate::protocol::branch::{Granted, Ran, Request, Step};
+use super::CrossBucket;
+use crate::protocol::branch::{Exported, Granted, Ran, Request, Step, check_bytes};
 use crate::protocol::transaction::{Unchanged, Watched, bytes};
-use crate::registry::{Command, Failure};
+use crate::registry::Command;
 use crate::reply::Answer;
 use crate::routing::region::reason_of;
-use crate::transaction::{Names, OpenTransaction, failed, may_span_buckets, refused, retryable};
+use crate::transaction::{
+    Names, OpenTransaction, ended, failed, is_copied, may_span_buckets, refused, retryable,
+};
 
 /// The maximum number of buckets in a transaction.
 const BUCKETS_MAX: usize = 64;
 const BUCKETS: &str =
     "the number of buckets in a transaction, which a common hash tag or database 1 reduces to one,";
-const BYTES: &str = "the size in bytes of a transaction whose keys have no common hash tag";
 /// How long it may take to commit once it has begun.
 const AGE_MAX: Duration = Duration::from_secs(10);
 /// The pause between two renewals of its leases. Most transactions need none.
@@ -258,25 +259,44 @@ impl Active {
         join_all(stepping).await.into_iter().collect()
     }
 
-    async fn run(&mut self, name: &[u8], command: Command) -> Result<Answer> {
-        self.check_age()?;
+    /// Returns the bucket and the branch of one of the transaction's entities.
+    fn branch_of(&self, name: &[u8]) -> Result<(u32, &Branch)> {
         let bucket = self.node.locate(name)?.0;
-        if let Command::Become { other, .. } = &command
-            && self.node.locate(&other.0)?.0 != bucket
-        {
-            let [name, other] = [name, &other.0].map(|it| it.escape_ascii().to_string());
-            return Ok(Failure::from(DbaError::Apart { name, other }).into());
-        }
         let unknown =
             || refused(format!("{} is not one of the transaction's entities", name.escape_ascii()));
-        let branch = self.branches.get(&bucket).ok_or_else(unknown)?;
-        let (name, command) = (bytes(name), Bytes(command.to_bytes()?));
-        let ran: Ran =
-            self.step(branch, Step::Run { name, command, time_ms: self.time_ms }).await?;
+        Ok((bucket, self.branches.get(&bucket).ok_or_else(unknown)?))
+    }
+
+    async fn run(&mut self, name: &[u8], command: Command) -> Result<Answer> {
+        self.check_age()?;
+        if let Command::Become { other, is_moved } = &command
+            && self.branch_of(&other.0)?.0 != self.branch_of(name)?.0
+        {
+            return Box::pin(self.copy(&other.0, name, *is_moved)).await;
+        }
+        let (command, time_ms) = (Bytes(command.to_bytes()?), self.time_ms);
+        self.write(name, Step::Run { name: bytes(name), command, time_ms }).await
+    }
+
+    /// Runs a `step` that may write to the entity `name`.
+    async fn write(&mut self, name: &[u8], step: Step) -> Result<Answer> {
+        let (bucket, branch) = self.branch_of(name)?;
+        let ran: Ran = self.step(branch, step).await?;
         self.branches.entry(bucket).and_modify(|it| it.written_bytes = ran.written_bytes);
-        let total = self.branches.values().filter_map(|it| it.written_bytes).sum();
-        at_most(BYTES, total, BYTES_MAX.min(transaction_bytes_max()))?;
+        check_bytes(self.branches.values().filter_map(|it| it.written_bytes).sum())?;
         Ok(Answer::from_bytes(ran.answer.0))
+    }
+
+    /// Copies or renames an entity to another bucket.
+    async fn copy(&mut self, from: &[u8], to: &[u8], is_moved: bool) -> Result<Answer> {
+        let (source, time_ms) = (self.branch_of(from)?.1, self.time_ms);
+        let rows: Exported = self.step(source, Step::Export { name: bytes(from), time_ms }).await?;
+        let import = Step::Import { name: bytes(to), from: bytes(from), rows, is_moved, time_ms };
+        let answer = self.write(to, import).await?;
+        if is_moved && is_copied(&answer) {
+            self.write(from, Step::RemoveMoved { name: bytes(from) }).await?;
+        }
+        Ok(answer)
     }
 
     async fn try_lock(&mut self, name: &[u8]) -> Result<bool> {
@@ -379,8 +399,7 @@ impl OpenTransaction for Coordinator {
     }
 
     async fn commit(&self) -> Result<()> {
-        let ended = Err(refused("the transaction has ended"));
-        let open = std::mem::replace(&mut *self.0.lock().await, ended)?;
+        let open = std::mem::replace(&mut *self.0.lock().await, Err(ended()))?;
         open.commit().await
     }
 

@@ -29,7 +29,7 @@ use tokio::sync::Semaphore;
 use super::entities::Entities;
 use super::region::{EntityRegion, Reply, failure_reply, unwrap_message};
 use super::session;
-use crate::protocol::branch::{Request, Step};
+use crate::protocol::branch::{BYTES_MAX, Request, Step};
 use crate::registry::Failure;
 use crate::reply::Answer;
 use crate::transaction::Branches;
@@ -38,8 +38,6 @@ use recovery::Recovery;
 /// The number of a node's transactions that wait for locks at once. It is half of the calls that the region may have in flight to
 /// another node, which leaves the rest to the transactions that hold those locks.
 const WAITING_MAX: usize = 256;
-/// The maximum size of a transaction's writes.
-const BYTES_MAX: usize = 4 << 20;
 
 /// A node's part in transactions across buckets.
 pub struct CrossBucket {

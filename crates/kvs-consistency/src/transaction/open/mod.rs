@@ -3,14 +3,13 @@
 //! A transaction holds the locks of all its entities from beginning to end. Each entity has a scope that buffers its
 //! writes. A command runs directly in that scope, and its writes are undone if it is refused.
 
+mod copy;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvs_core::entity::capability::Usage;
-use kvs_core::entity::operation::{Context, LifecycleStep};
-use kvs_core::entity::{
-    Begun, Marked, Rows, Scope, Submitted, Turn, header, lifecycle, read_headers_ahead, whole,
-};
+use kvs_core::entity::{Begun, Marked, Scope, Submitted, Turn, header, read_headers_ahead};
 use kvs_core::env::Env;
 use kvs_core::internal::two_phase::{BranchId, Intent};
 use kvs_core::limits::{at_most, transaction_bytes_max, transaction_ops_max};
@@ -23,9 +22,10 @@ use crate::changelog;
 use crate::events::{Recorder, publish_after};
 use crate::protocol::transaction::{Unchanged, Watched};
 use crate::protocol::{BuildCommand, KeyCommand};
-use crate::registry::{Command, DataType, Failure};
+use crate::registry::{Command, DataType};
 use crate::reply::Answer;
 use crate::timers::LogWrites;
+pub(crate) use copy::{check_movable, is_copied};
 
 /// An open transaction.
 pub(crate) struct Open {
@@ -185,12 +185,7 @@ impl Open {
         command: Command,
         env: &Env,
     ) -> Result<Answer> {
-        if store.cluster().is_open(name) {
-            self.seen_open |= database_bit(name);
-        } else {
-            let usage = Box::pin(command.usage(store, name)).await?;
-            store.cluster().admit(name, usage, Some(&self.turn))?;
-        }
+        self.admit(store, name, &command).await?;
         let scope = self.scope(name)?;
         let command = match command {
             // A transaction already reads one snapshot.
@@ -212,29 +207,8 @@ impl Open {
             command => command,
         };
         if let Command::Become { other, is_moved } = command {
-            let other: Arc<[u8]> = other.0.into();
-            let source = self.scope(&other)?;
-            // A move deletes its source, which may be in another database.
-            if is_moved && !store.cluster().is_open(&other) {
-                let usage = async { Command::Key(KeyCommand::Delete).usage(store, &other).await };
-                let usage = Box::pin(usage).await?;
-                store.cluster().admit(&other, usage, Some(&self.turn))?;
-            }
-            if let Err(error) = check_movable(name, header::type_of(&*scope, name).await?)
-                && exists(&source, &other).await?
-            {
-                return Ok(Failure::from(error).into());
-            }
             // Boxed to keep the future of every other command small.
-            let is_found = Box::pin(self.copy_or_move(&other, name, is_moved, env)).await?;
-            if is_found && other != *name {
-                self.record(name, "n:new");
-                if is_moved {
-                    self.record(&other, "g:rename_from");
-                }
-                self.record(name, if is_moved { "g:rename_to" } else { "g:copy_to" });
-            }
-            return Ok(Answer::value(is_found));
+            return Box::pin(self.copy_or_move(store, &other.0.into(), name, is_moved, env)).await;
         }
         let (command, request) = match command.split_key() {
             Ok(parts) => parts,
@@ -254,6 +228,21 @@ impl Open {
             self.scopes.insert(name.clone(), None);
         }
         Ok(answer)
+    }
+
+    /// Fails if a move or a restore of the database doesn't allow `command` now.
+    async fn admit(
+        &mut self,
+        store: &dyn EntityStore,
+        name: &[u8],
+        command: &Command,
+    ) -> Result<()> {
+        if store.cluster().is_open(name) {
+            self.seen_open |= database_bit(name);
+            return Ok(());
+        }
+        let usage = Box::pin(command.usage(store, name)).await?;
+        store.cluster().admit(name, usage, Some(&self.turn))
     }
 
     fn record(&mut self, name: &[u8], event: &'static str) {
@@ -276,48 +265,6 @@ impl Open {
         self.bytes = self.bytes.saturating_add_signed(marked.bytes);
         at_most("operations in a transaction", self.ops, transaction_ops_max(self.scopes.len()))?;
         Ok(at_most("bytes in a transaction", self.bytes, transaction_bytes_max())?)
-    }
-
-    /// Replaces `to` with `from` or a copy of it. Returns `false` if `from` doesn't exist.
-    async fn copy_or_move(
-        &mut self,
-        from: &Arc<[u8]>,
-        to: &Arc<[u8]>,
-        is_moved: bool,
-        env: &Env,
-    ) -> Result<bool> {
-        let (source, target) = (self.scope(from)?, self.scope(to)?);
-        let source_rows = Rows::new(source.clone(), from);
-        let Some(header) = source_rows.header().await? else { return Ok(false) };
-        if from == to {
-            return Ok(true);
-        }
-        let layout = DataType::layout_of(&header::kind(&header)?);
-
-        // Log both names, whatever their types: a search index checks the type itself.
-        self.logged.insert(to.clone());
-        let (copy, rows) = Rows::new(target.clone(), to).with_random(env.random.clone()).buffered();
-        match layout {
-            Some(layout) => lifecycle::copy(&source_rows, &header, layout, &rows).await?,
-            None => {
-                copy.add(whole::removed(&*target, to).await?);
-                copy.add(whole::copied(&*source, from).await?.unwrap_or_default());
-            }
-        }
-        after_copy(copy.clone(), to, env).await?;
-        self.growth.add_other();
-        self.add(&target, copy.take())?;
-
-        if is_moved {
-            self.logged.insert(from.clone());
-            let (removal, rows) = source_rows.buffered();
-            match layout {
-                Some(_) => lifecycle::delete(&rows).await?,
-                None => removal.add(whole::removed(&*source, from).await?),
-            }
-            self.add(&source, removal.take())?;
-        }
-        Ok(true)
     }
 
     /// Discards the writes, and keeps the locks.
@@ -447,34 +394,6 @@ impl Drop for UndoOnDrop<'_> {
 
 fn database_bit(name: &[u8]) -> u16 {
     1 << Database::of(name).number()
-}
-
-/// Fails if the entity `name`, of type `kind`, can't be renamed, copied or overwritten.
-pub(crate) fn check_movable(name: &[u8], kind: Option<String>) -> Result<()> {
-    match kind {
-        Some(kind) if DataType::named(&kind).is_some_and(|data_type| !data_type.is_movable) => {
-            Err(DbaError::WrongType {
-                name: name.escape_ascii().to_string(),
-                found: kind,
-                expected: "a type that can be renamed or copied",
-            })
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Lets the data type reset its state in a copy, and deletes the rows that this makes obsolete.
-async fn after_copy(rows: Arc<dyn Dba>, name: &[u8], env: &Env) -> Result<(), Failure> {
-    let kind = header::type_of(&*rows, name).await?;
-    let Some(data_type) = kind.as_deref().and_then(DataType::named) else { return Ok(()) };
-    let options = CallOptions::default();
-    let mut has_garbage =
-        (data_type.after_copy)(Context::new(rows.clone(), name, &options, env)).await?;
-    while has_garbage && let Some(cleanup) = (data_type.lifecycle)(LifecycleStep::Cleanup) {
-        let reply = cleanup.apply(rows.clone(), name, &options, env).await?;
-        (_, has_garbage) = reply.take::<(u64, bool)>()?;
-    }
-    Ok(())
 }
 
 /// Returns whether the entity exists, and its rows need no garbage marker.
