@@ -312,7 +312,8 @@ fn start_entities(
     let cross_bucket = CrossBucket::start(store.clone(), env.clone(), |name, handler, limits| {
         expect(sharding.with_limits(limits).start(name, handler))
     });
-    let region = expect(sharding.start(REGION, EntityHandler::new(store.clone(), env.clone())));
+    let handler = EntityHandler::new(store.clone(), env.clone());
+    let region = expect(sharding.start(REGION, handler.with_cross_bucket(cross_bucket.clone())));
     let router = NodeEntities::new(region, store, env.clone()).with_cross_bucket(cross_bucket);
     Executor::remote(crate::nearby::connect(router, owners))
 }

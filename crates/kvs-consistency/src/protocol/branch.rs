@@ -58,6 +58,10 @@ pub(crate) enum Step {
     Import { name: Bytes, from: Bytes, rows: Exported, is_moved: bool, time_ms: u64 },
     /// Deletes the source of a rename. Reply: [`Ran`].
     RemoveMoved { name: Bytes },
+    /// Reply: the name and the [`Watched`] of each entity.
+    Watch,
+    /// Stores the result of the command with this [id](kvs_core::CommandId). Reply: [`Ran`], or a conflict if it has one.
+    Record { name: Bytes, command: [u8; 16], result: Bytes },
 }
 
 /// A new branch.
@@ -120,6 +124,11 @@ mod tests {
                 b"\x01\x07\x07\x01n\x01n\0\x01\x09",
             ),
             (step(Step::RemoveMoved { name: name() }), b"\x01\x07\x08\x01n"),
+            (step(Step::Watch), b"\x01\x07\x09"),
+            (
+                step(Step::Record { name: name(), command: *b"0123456789abcdef", result: name() }),
+                b"\x01\x07\x0a\x01n0123456789abcdef\x01n",
+            ),
             (Request::Renew { id }, b"\x02\x07"),
             (Request::Release { id }, b"\x03\x07"),
             (Request::Finish { id, commits: true }, b"\x04\x07\x01"),

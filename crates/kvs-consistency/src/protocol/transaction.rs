@@ -1,5 +1,6 @@
 //! The messages of a remote transaction.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvs_core::codec::Bytes;
@@ -26,6 +27,16 @@ pub struct Together {
     pub(crate) commands: Vec<(Bytes, Bytes)>,
     /// Whether this step commits. Otherwise it only returns the reply to the last command.
     pub(crate) is_last: bool,
+}
+
+impl Together {
+    pub(crate) fn names(&self) -> BTreeSet<Arc<[u8]>> {
+        self.names.iter().map(|name| name.0.as_slice().into()).collect()
+    }
+
+    pub(crate) fn unchanged(&self) -> Unchanged {
+        self.unchanged.iter().map(|(name, watched)| (name.0.as_slice().into(), *watched)).collect()
+    }
 }
 
 /// The reply to a step that doesn't commit.

@@ -490,8 +490,7 @@ impl Entities for NodeEntities {
         unchanged: &Unchanged,
         options: &CallOptions,
     ) -> Result<Option<Arc<dyn OpenTransaction>>> {
-        let cross_bucket =
-            self.cross_bucket.as_ref().filter(|it| !options.has_fallback && it.is_needed(names));
+        let cross_bucket = self.cross_bucket.as_ref().filter(|it| it.is_needed(names));
         let checked = if cross_bucket.is_some() { names.len() } else { 1 };
         if !names.is_empty() && names.iter().take(checked).all(|name| self.region.is_here(name)) {
             // The only replica of all the buckets needs no two-phase commit.
@@ -504,6 +503,12 @@ impl Entities for NodeEntities {
             }
         }
         let Some(cross_bucket) = cross_bucket else { return Ok(None) };
+        if options.has_fallback {
+            let text = |name: Option<&Arc<[u8]>>| {
+                name.map(|it| it.escape_ascii().to_string()).unwrap_or_default()
+            };
+            return Err(DbaError::Apart { name: text(names.first()), other: text(names.last()) });
+        }
         Box::pin(cross_bucket.begin(names, unchanged, options)).await.map(Some)
     }
 

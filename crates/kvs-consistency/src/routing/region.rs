@@ -5,16 +5,19 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use kvs_core::codec::Raw;
+use kvs_core::entity::Started;
 use kvs_core::env::{Env, uncancelled};
 use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use kvs_sharding::{Call, Handled, Handler, Region};
 
+use super::cross_bucket::CrossBucket;
 use super::entities::Entities;
 use super::{reporting, restore, session};
 use crate::execute::{finish, start};
+use crate::protocol::lease::LeaseCommand;
 use crate::registry::{Command, Failure};
-use crate::reply::Answer;
-use crate::transaction::Leases;
+use crate::reply::{Answer, digest};
+use crate::transaction::{Leases, may_span_buckets};
 
 /// The name of the sharding region that all entities share.
 pub const REGION: &str = "entities";
@@ -41,34 +44,68 @@ pub type EntityRegion = Region<Raw, Raw>;
 /// assert_eq!(entities.register::<i64>("visitors").increment(2).await?, 2);
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
+#[derive(Clone)]
 pub struct EntityHandler {
     store: Arc<dyn EntityStore>,
     env: Env,
-    leases: Leases,
+    leases: Arc<Leases>,
+    cross_bucket: Option<Arc<CrossBucket>>,
 }
 
 impl EntityHandler {
     /// Creates a handler that runs commands on `store`.
     pub fn new(store: Arc<dyn EntityStore>, env: Env) -> Self {
-        Self { store, env, leases: Leases::default() }
+        Self { store, env, leases: Arc::default(), cross_bucket: None }
+    }
+
+    /// Lets the transactions of clients span buckets. See [`NodeEntities::with_cross_bucket`](crate::NodeEntities::with_cross_bucket)
+    /// for an example.
+    pub fn with_cross_bucket(self, cross_bucket: Option<Arc<CrossBucket>>) -> Self {
+        Self { cross_bucket, ..self }
     }
 
     /// Runs a command outside of the mailbox, so that the next message can start while it waits.
     fn detached(&self, message: Vec<u8>, call: &Call) -> BoxFuture<'static, Reply> {
-        let (leases, store, env) = (self.leases.clone(), self.store.clone(), self.env.clone());
-        let (name, mut options) = (call.entity().clone(), call.options());
+        let (handler, name, mut options) = (self.clone(), call.entity().clone(), call.options());
         Box::pin(async move {
             let command = unwrap_message(&message, &mut options);
             let session = options.session.clone();
             let started = match Command::is_lease(command) {
-                true => leases.start(&*store, &name, command, options, &env).await,
-                false => start(&*store, name, command, &options, &env).await,
+                true => handler.lease(&name, command, options).await,
+                false => start(&*handler.store, name, command, &options, &handler.env).await,
             };
             match finish(started).await {
                 Ok(answer) => Ok(Raw(session::reply(answer, session.as_ref()))),
                 Err(failure) => failure_reply(failure),
             }
         })
+    }
+
+    /// Runs an encoded step of a remote transaction. This node coordinates one that spans buckets.
+    async fn lease(
+        &self,
+        name: &[u8],
+        encoded: &[u8],
+        mut options: CallOptions,
+    ) -> Result<Started<Answer>, Failure> {
+        let decode = || match Command::from_bytes(encoded)? {
+            Command::Lease(command) => Ok(command),
+            _ => Err(Failure::invalid_command("it is not a lease command")),
+        };
+        let (command, digest, store) = (decode()?, digest(encoded), &*self.store);
+        if command.is_query() {
+            options.command = None;
+        }
+        // A release doesn't say which kind of lease it ends.
+        let is_release = matches!(command, LeaseCommand::Release { .. });
+        let started = self.leases.start(store, name, command, digest, &options, &self.env).await;
+        let is_apart = matches!(started, Err(Failure::Dba(DbaError::Apart { .. })));
+        match &self.cross_bucket {
+            Some(node) if (is_apart || is_release) && may_span_buckets(store) => {
+                Ok((Box::pin(node.serve_client(name, decode()?, digest, &options)).await?, None))
+            }
+            _ => started,
+        }
     }
 }
 

@@ -58,7 +58,9 @@ pub(crate) async fn begin_remote(
             (remote.lease, remote.address) = (Some(id), address.0.into());
             seen
         }
-        Err(error) if error.is_retryable() => return Err(error),
+        Err(error) if error.is_retryable() || matches!(error, DbaError::Limit(_)) => {
+            return Err(error);
+        }
         // The owner grants no leases. If the transaction itself is invalid, this fails too.
         Err(_) => remote.send(sent.clone()).await?,
     };
@@ -146,11 +148,7 @@ impl OpenTransaction for Remote {
         names.push(bytes(name));
         let unchanged = sent.unchanged.clone();
         let step = Together { names: names.clone(), unchanged, ..Together::default() };
-        let seen: StepReply = match self.send(step).await {
-            // The caller begins again with this name, and so across buckets if the ring can.
-            Err(DbaError::Apart { .. }) => return Ok(false),
-            seen => seen?,
-        };
+        let seen: StepReply = self.send(step).await?;
         (sent.names, sent.unchanged) = (names, seen.watched);
         Ok(true)
     }

@@ -12,7 +12,7 @@ use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Rows, Turn};
 use kvs_core::env::{Background, Env};
 use kvs_core::internal::two_phase::{BranchId, Decision, Intent, TwoPhase, Unresolved};
-use kvs_core::{Batch, CallOptions, DbaError, EntityStore, Result, Value};
+use kvs_core::{Batch, CallOptions, CommandId, DbaError, EntityStore, Result, Value};
 use parking_lot::Mutex;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -25,6 +25,7 @@ use super::{Names, OpenTransaction, retryable};
 use crate::events::publish_after;
 use crate::protocol::Unchanged;
 use crate::protocol::branch::{Granted, Ran, Step};
+use crate::protocol::transaction::bytes;
 use crate::registry::Command;
 use crate::reply::Answer;
 
@@ -179,6 +180,17 @@ impl Branches {
                 open.admit_move(store, &name).await?;
                 open.remove_moved(&name).await?;
                 drop(open);
+                return ran(Answer::value(())).await;
+            }
+            Step::Watch => {
+                let watched = transaction.open().await?.watch(store).await?;
+                return Ok(Answer::value(Vec::from_iter(
+                    watched.iter().map(|(name, it)| (bytes(name), *it)),
+                )));
+            }
+            Step::Record { name, command, result } => {
+                let (name, id) = (name.0.into(), CommandId::from_bytes(command));
+                transaction.open().await?.record_result(&name, id, result.0, env).await?;
                 return ran(Answer::value(())).await;
             }
             Step::Extend { name } => {

@@ -11,14 +11,14 @@ use std::time::Duration;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::{Started, Turn};
 use kvs_core::env::{Background, Env};
-use kvs_core::{CallOptions, DbaError, EntityStore};
+use kvs_core::{CallOptions, DbaError, EntityStore, Result};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::step::{Stepped, run_step};
 use crate::protocol::lease::{Granted, LeaseCommand};
-use crate::registry::{Command, Failure};
-use crate::reply::{Answer, digest};
+use crate::registry::Failure;
+use crate::reply::Answer;
 
 /// How long a lease lasts after a step. Shorter than a command's default deadline, so that waiting commands succeed.
 pub(super) const IDLE_MAX: Duration = Duration::from_secs(2);
@@ -27,50 +27,45 @@ const AGE_MAX: Duration = Duration::from_secs(10);
 /// The maximum number of leases on a node. Further transactions run optimistically.
 pub(super) const LEASES_MAX: usize = 65_536;
 
-/// The leases of one node, by id.
-#[derive(Clone, Default)]
-pub(crate) struct Leases(Arc<Mutex<LeaseMap>>);
+/// The locks `T` that one node holds for remote transactions, by id, each with the task that expires it.
+pub(crate) struct Leases<T = Turn>(Arc<Mutex<LeaseMap<T>>>);
 
-/// Each lease with the task that expires it.
-type LeaseMap = BTreeMap<u64, (Lease, Background)>;
+type LeaseMap<T> = BTreeMap<u64, (Lease<T>, Background)>;
 
-struct Lease {
-    turn: Turn,
-    /// The entities that `turn` locks.
-    names: Vec<Bytes>,
-    granted: Instant,
+pub(crate) struct Lease<T> {
+    pub(crate) locks: T,
+    /// The locked entities.
+    pub(crate) names: Vec<Bytes>,
+    pub(crate) granted: Instant,
+}
+
+impl<T> Default for Leases<T> {
+    fn default() -> Self {
+        Self(Arc::default())
+    }
 }
 
 impl Leases {
-    /// Runs an encoded [`LeaseCommand`] that was sent to the entity `name`.
+    /// Runs a `command` that was sent to the entity `name`. `digest` is that of its encoding.
     pub(crate) async fn start(
         &self,
         store: &dyn EntityStore,
         name: &[u8],
-        encoded: &[u8],
-        mut options: CallOptions,
+        command: LeaseCommand,
+        digest: u64,
+        options: &CallOptions,
         env: &Env,
     ) -> Result<Started<Answer>, Failure> {
-        let Command::Lease(command) = Command::from_bytes(encoded)? else {
-            return Err(Failure::invalid_command("it is not a lease command"));
-        };
-        if command.is_query() {
-            options.command = None;
-        }
-        let digest = digest(encoded);
         match command {
             LeaseCommand::Acquire(step) => {
-                let address = store.cluster().neighbour(name).map(Bytes);
-                let address = address
-                    .ok_or(DbaError::Unsupported { operation: "a lease", on: "in this store" })?;
-                let names = step.names.clone();
-                match run_step(store, None, step, digest, &options, env).await? {
+                let (address, names) = (lease_address(store, name)?, step.names.clone());
+                match run_step(store, None, step, digest, options, env).await? {
                     Stepped::Open(seen, open) => {
                         let id = env.random.next_u64();
                         self.keep(
                             store,
                             id,
-                            Lease { turn: open.into_turn(), names, granted: Instant::now() },
+                            Lease { locks: open.into_turn(), names, granted: Instant::now() },
                         );
                         Ok((Answer::value(Granted { id, address, seen }), None))
                     }
@@ -79,10 +74,10 @@ impl Leases {
             }
             LeaseCommand::Step { id, step } => {
                 let lease = self.take(id).filter(|lease| lease.names == step.names);
-                let (turn, terms) = lease.map(|it| (it.turn, (it.names, it.granted))).unzip();
-                match (run_step(store, turn, step, digest, &options, env).await?, terms) {
+                let (turn, terms) = lease.map(|it| (it.locks, (it.names, it.granted))).unzip();
+                match (run_step(store, turn, step, digest, options, env).await?, terms) {
                     (Stepped::Open(seen, open), Some((names, granted))) => {
-                        self.keep(store, id, Lease { turn: open.into_turn(), names, granted });
+                        self.keep(store, id, Lease { locks: open.into_turn(), names, granted });
                         Ok((Answer::value(seen), None))
                     }
                     (stepped, _) => Ok(stepped.unlock(store)),
@@ -94,9 +89,11 @@ impl Leases {
             }
         }
     }
+}
 
+impl<T: Send + 'static> Leases<T> {
     /// Holds the locks until the next step takes them or the lease expires.
-    fn keep(&self, store: &dyn EntityStore, id: u64, lease: Lease) {
+    pub(crate) fn keep(&self, store: &dyn EntityStore, id: u64, lease: Lease<T>) {
         let [idle_max, age_max] = [IDLE_MAX, AGE_MAX].map(|time| store.cluster().stretch(time));
         let expiry = (Instant::now() + idle_max).min(lease.granted + age_max);
         let leases = Arc::downgrade(&self.0);
@@ -111,8 +108,14 @@ impl Leases {
         }
     }
 
-    fn take(&self, id: u64) -> Option<Lease> {
+    pub(crate) fn take(&self, id: u64) -> Option<Lease<T>> {
         let removed = self.0.lock().remove(&id);
         removed.map(|(lease, _)| lease)
     }
+}
+
+/// Returns the [address](Granted::address) of a lease that was requested from the entity `name`.
+pub(crate) fn lease_address(store: &dyn EntityStore, name: &[u8]) -> Result<Bytes> {
+    let address = store.cluster().neighbour(name).map(Bytes);
+    address.ok_or(DbaError::Unsupported { operation: "a lease", on: "in this store" })
 }

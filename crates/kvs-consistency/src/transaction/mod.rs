@@ -19,7 +19,7 @@ use crate::protocol::transaction::{Unchanged, Watched};
 use crate::registry::Command;
 use crate::reply::Answer;
 pub(crate) use branches::{Branches, may_span_buckets};
-pub(crate) use leases::Leases;
+pub(crate) use leases::{Lease, Leases, lease_address};
 pub(crate) use local::{begin, failed};
 pub use lock_set::LockSet;
 use open::Open;

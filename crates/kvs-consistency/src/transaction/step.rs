@@ -1,21 +1,14 @@
 //! Runs the steps of a remote transaction at the owner.
 
-use std::sync::Arc;
-
 use kvs_core::codec::Bytes;
 use kvs_core::entity::{Started, Turn};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, EntityStore, Result, Value};
 
-use super::Names;
 use super::open::{Open, Opened};
 use crate::protocol::transaction::{StepReply, Together, bytes};
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply};
-
-fn name(bytes: &Bytes) -> Arc<[u8]> {
-    bytes.0.as_slice().into()
-}
 
 /// The result of a step.
 pub(super) enum Stepped {
@@ -55,10 +48,9 @@ pub(super) async fn run_step(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Stepped, Failure> {
-    let Together { names, unchanged, commands, is_last } = step;
-    let names: Names = names.iter().map(name).collect();
+    let (names, unchanged) = (step.names(), step.unchanged());
+    let Together { commands, is_last, .. } = step;
     let first = names.first().cloned().unwrap_or_default();
-    let unchanged = unchanged.iter().map(|(entity, watched)| (name(entity), *watched)).collect();
     let begun = match turn {
         Some(turn) => store.cluster().resume(turn, options).await?,
         None => store.transactions().begin_all(names.clone(), options).await?,
@@ -76,7 +68,7 @@ pub(super) async fn run_step(
         command.check_level(store, &entity.0)?;
         last = Some(match command.is_skipped_on_standby(store) {
             true => Answer::value(()),
-            false => open.run(store, &name(&entity), command, env).await?,
+            false => open.run(store, &entity.0.into(), command, env).await?,
         });
     }
     if is_last {

@@ -135,12 +135,13 @@ impl Cluster {
                 Logs::open(&store, start, router.clone(), router, env.clone()).await.unwrap();
             links.nodes.lock().insert(*node, logs.clone());
             let sharding = Sharding::new(logs.owners(), env.clone(), Config::default());
-            let handler = EntityHandler::new(logs.entities(), env.clone());
-            let region = sharding.start(REGION, handler).unwrap();
             let cross_bucket =
                 CrossBucket::start(logs.entities(), env.clone(), |name, it, limits| {
                     sharding.with_limits(limits).start(name, it).unwrap()
                 });
+            let handler = EntityHandler::new(logs.entities(), env.clone());
+            let region =
+                sharding.start(REGION, handler.with_cross_bucket(cross_bucket.clone())).unwrap();
             let near = NodeEntities::new(region, logs.entities(), env.clone());
             let near = near.with_cross_bucket(cross_bucket);
             entities.push(Executor::remote(Arc::new(near)));

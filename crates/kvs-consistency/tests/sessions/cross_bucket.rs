@@ -8,7 +8,7 @@ use super::transactions::{check, survive_partitions, transfer};
 use super::*;
 
 /// Waits until no node has an intent or a decision.
-async fn resolved(cluster: &Cluster, nodes: usize) {
+pub(super) async fn resolved(cluster: &Cluster, nodes: usize) {
     let rows = |n| cluster.logs(n).entities().as_two_phase().unwrap().unresolved().len();
     let polling = async {
         while (0..nodes).any(|n| rows(n) > 0) {
@@ -18,7 +18,7 @@ async fn resolved(cluster: &Cluster, nodes: usize) {
     timeout(Duration::from_secs(60), polling).await.unwrap();
 }
 
-async fn balances(cluster: &Cluster, n: usize, names: &[String]) -> Vec<i64> {
+pub(super) async fn balances(cluster: &Cluster, n: usize, names: &[String]) -> Vec<i64> {
     let read = async |name: &String| {
         cluster.entities(n).register::<i64>(name.as_str()).get().await.unwrap().unwrap_or(0)
     };

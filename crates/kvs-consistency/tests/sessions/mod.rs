@@ -3,6 +3,7 @@
 mod batches;
 mod boards;
 mod change_logs;
+mod clients;
 mod cluster;
 mod cross_bucket;
 mod feeds;

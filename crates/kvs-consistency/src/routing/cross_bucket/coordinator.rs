@@ -57,6 +57,15 @@ impl CrossBucket {
         unchanged: &Unchanged,
         options: &CallOptions,
     ) -> Result<Arc<dyn OpenTransaction>> {
+        Ok(Arc::new(Coordinator(Mutex::new(Ok(self.open(names, unchanged, options).await?)))))
+    }
+
+    pub(super) async fn open(
+        self: &Arc<Self>,
+        names: &Names,
+        unchanged: &Unchanged,
+        options: &CallOptions,
+    ) -> Result<Active> {
         let mut wanted = BTreeMap::new();
         for name in names {
             let (bucket, empty) = self.locate(name)?;
@@ -75,7 +84,7 @@ impl CrossBucket {
         let open = uncancelled(Box::pin(async move { node.lock_all(wanted, options).await })).await;
         let open = open.map_err(not_applied)?;
         open.leases.lock().until = Some(Instant::now() + self.region.stretch(AGE_MAX));
-        Ok(Arc::new(Coordinator(Mutex::new(Ok(open)))))
+        Ok(open)
     }
 
     /// Returns the bucket of the entity `name`, and a request for no entities there.
@@ -199,9 +208,9 @@ struct Branch {
 }
 
 /// An open transaction. Dropping it unlocks its branches in the background.
-struct Active {
+pub(super) struct Active {
     node: Arc<CrossBucket>,
-    options: CallOptions,
+    pub(super) options: CallOptions,
     /// The branches by bucket.
     branches: BTreeMap<u32, Branch>,
     leases: SharedLeases,
@@ -267,7 +276,7 @@ impl Active {
         Ok((bucket, self.branches.get(&bucket).ok_or_else(unknown)?))
     }
 
-    async fn run(&mut self, name: &[u8], command: Command) -> Result<Answer> {
+    pub(super) async fn run(&mut self, name: &[u8], command: Command) -> Result<Answer> {
         self.check_age()?;
         if let Command::Become { other, is_moved } = &command
             && self.branch_of(&other.0)?.0 != self.branch_of(name)?.0
@@ -279,7 +288,7 @@ impl Active {
     }
 
     /// Runs a `step` that may write to the entity `name`.
-    async fn write(&mut self, name: &[u8], step: Step) -> Result<Answer> {
+    pub(super) async fn write(&mut self, name: &[u8], step: Step) -> Result<Answer> {
         let (bucket, branch) = self.branch_of(name)?;
         let ran: Ran = self.step(branch, step).await?;
         self.branches.entry(bucket).and_modify(|it| it.written_bytes = ran.written_bytes);
@@ -314,14 +323,25 @@ impl Active {
         Ok(granted.is_some())
     }
 
-    async fn discard_writes(&mut self) -> Result<()> {
+    /// Returns a watch token for each entity. Call it before the first write.
+    pub(super) async fn watch(&self) -> Result<Vec<(Bytes, Watched)>> {
+        let watching =
+            Vec::from_iter(self.branches.values().map(|it| self.step::<Vec<_>>(it, Step::Watch)));
+        Ok(join_all(watching).await.into_iter().collect::<Result<Vec<_>>>()?.concat())
+    }
+
+    pub(super) fn has_writes(&self) -> bool {
+        self.branches.values().any(|it| it.written_bytes.is_some())
+    }
+
+    pub(super) async fn discard_writes(&mut self) -> Result<()> {
         let written = self.branches.values().filter(|it| it.written_bytes.is_some());
         self.step_all(written, Step::Discard).await?;
         self.branches.values_mut().for_each(|it| it.written_bytes = None);
         Ok(())
     }
 
-    async fn commit(mut self) -> Result<()> {
+    pub(super) async fn commit(mut self) -> Result<()> {
         self.check_age()?;
         // Home's writes are stored once and need no finish, and a local home saves a round trip.
         let written = self.branches.values().filter(|it| it.written_bytes.is_some());
@@ -409,7 +429,7 @@ impl OpenTransaction for Coordinator {
 }
 
 /// Converts the error of a step before the decision. Whatever that step has done, the transaction has changed nothing.
-fn not_applied(error: DbaError) -> DbaError {
+pub(super) fn not_applied(error: DbaError) -> DbaError {
     match error.outcome() {
         Outcome::NotApplied => error,
         Outcome::Unknown => retryable(Outcome::Unknown.remove_from(&reason_of(error))),

@@ -11,7 +11,10 @@
 //!
 //! A branch with an old intent asks home. Once home has lost its lease, no decision means abort. The crate `kvs-model` has a model of
 //! this protocol.
+//!
+//! A client never coordinates. It sends its steps to a node (`clients.rs`).
 
+mod clients;
 mod coordinator;
 mod recovery;
 
@@ -32,7 +35,8 @@ use super::session;
 use crate::protocol::branch::{BYTES_MAX, Request, Step};
 use crate::registry::Failure;
 use crate::reply::Answer;
-use crate::transaction::Branches;
+use crate::transaction::{Branches, Leases};
+use clients::ClientTransaction;
 use recovery::Recovery;
 
 /// The number of a node's transactions that wait for locks at once. It is half of the calls that the region may have in flight to
@@ -43,7 +47,9 @@ const WAITING_MAX: usize = 256;
 pub struct CrossBucket {
     store: Arc<dyn EntityStore>,
     region: EntityRegion,
+    env: Env,
     branches: Branches,
+    clients: Leases<ClientTransaction>,
     waiting: Semaphore,
     recovery: Recovery,
     _task: Background,
@@ -66,8 +72,10 @@ impl CrossBucket {
         limits.held_bytes_max = 8 * BYTES_MAX;
         Some(Arc::new_cyclic(|node| Self {
             region: start_region("transactions", BranchHandler(node.clone()), limits),
-            branches: Branches::new(store.clone(), env),
+            branches: Branches::new(store.clone(), env.clone()),
+            clients: Leases::default(),
             store,
+            env,
             waiting: Semaphore::new(WAITING_MAX),
             recovery: Recovery::default(),
             _task: Background::run(recovery::run(node.clone())),

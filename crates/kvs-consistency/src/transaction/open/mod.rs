@@ -9,11 +9,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvs_core::entity::capability::Usage;
-use kvs_core::entity::{Begun, Marked, Scope, Submitted, Turn, header, read_headers_ahead};
+use kvs_core::entity::{
+    Begun, Marked, Scope, Submitted, Turn, header, history, read_headers_ahead,
+};
 use kvs_core::env::Env;
 use kvs_core::internal::two_phase::{BranchId, Intent};
 use kvs_core::limits::{at_most, transaction_bytes_max, transaction_ops_max};
-use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Key, Result, Value};
+use kvs_core::{
+    Batch, CallOptions, CommandId, Database, Dba, DbaError, EntityStore, Key, Result, Value,
+};
 
 use super::growth::Growth;
 use super::writes::FinishedWrites;
@@ -265,6 +269,23 @@ impl Open {
         self.bytes = self.bytes.saturating_add_signed(marked.bytes);
         at_most("operations in a transaction", self.ops, transaction_ops_max(self.scopes.len()))?;
         Ok(at_most("bytes in a transaction", self.bytes, transaction_bytes_max())?)
+    }
+
+    /// Stores the `result` of the command `id` in the history of the entity `name`, unless that has one.
+    pub(super) async fn record_result(
+        &mut self,
+        name: &Arc<[u8]>,
+        id: CommandId,
+        result: Vec<u8>,
+        env: &Env,
+    ) -> Result<()> {
+        let (scope, mut writes) = (self.scope(name)?, Batch::new());
+        if history::find(&*scope, name, id).await?.is_some() {
+            return Err(DbaError::Changed { name: name.escape_ascii().to_string() });
+        }
+        history::check_time(name, id, env.clock.now_ms())?;
+        history::record(&*scope, name, id, result, &mut writes).await?;
+        self.add(&scope, writes)
     }
 
     /// Discards the writes, and keeps the locks.
