@@ -22,6 +22,10 @@ impl KeyedRequest {
         Self { request, alias }
     }
 
+    pub(crate) fn request(&self) -> &IdempotentRequest {
+        &self.request
+    }
+
     /// Returns the alias whose presence says that the body with the hash `bytes` had the hash `meaning` in canonical form.
     pub(crate) fn body_alias(&self, bytes: u64, meaning: u64) -> IdempotentRequest {
         self.request.alias(&[bytes.to_be_bytes(), meaning.to_be_bytes()].concat())
@@ -39,9 +43,15 @@ impl KeyedRequest {
         let found = transaction.stored_reply(names, &self.request).await;
         let is_reused = matches!(found, Err(DbaError::CommandReused { .. }));
         let Some(alias) = self.alias.as_ref().filter(|_| is_reused) else { return found };
-        let Some(first) = transaction.stored_reply(names, alias).await? else { return found };
-        self.request = IdempotentRequest::from_bytes(&first)?;
-        transaction.stored_reply(names, &self.request).await
+        for name in names {
+            if let Some(first) =
+                transaction.stored_reply(&BTreeSet::from([name.clone()]), alias).await?
+            {
+                self.request = IdempotentRequest::from_bytes(&first)?;
+                return transaction.stored_reply(names, &self.request).await;
+            }
+        }
+        found
     }
 
     /// Adds `reply` and the alias to the transaction's writes.
@@ -53,7 +63,7 @@ impl KeyedRequest {
     ) -> Result<(), DbaError> {
         transaction.store_reply(names, &self.request, reply).await?;
         let Some(alias) = &self.alias else { return Ok(()) };
-        // Replies are read only from the lowest name.
+        // The alias needs no copies, because it is useless without the reply.
         let lowest: BTreeSet<Vec<u8>> = names.first().cloned().into_iter().collect();
         transaction.store_reply(&lowest, alias, self.request.to_bytes()?).await
     }

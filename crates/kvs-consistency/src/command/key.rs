@@ -1,13 +1,12 @@
 //! Runs a [`KeyCommand`] at the entity's owner. The logic is in [`lifecycle`]; this adds the type checks.
 
-use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Lifetime;
 use kvs_core::entity::header;
 use kvs_core::entity::operation::Context;
 use kvs_core::entity::{Rows, idempotency, lifecycle, typed};
 use kvs_core::{Batch, DbaError, Result};
 
-use crate::protocol::KeyCommand;
+use crate::protocol::key::{FoundReply, KeyCommand};
 use crate::registry::{DataType, check_header};
 use crate::reply::Answer;
 
@@ -72,19 +71,33 @@ impl KeyCommand {
                 ));
             }
             Self::FindReply { request } => match idempotency::find(&rows, &request).await? {
-                Some(reply) => Answer::from_bytes(reply),
-                None => Answer::value(None::<Bytes>),
+                // After the window, the reply that a redirection points to may be gone.
+                Some(reply)
+                    if reply != redirection()
+                        || idempotency::is_current(&rows, &request, now_ms).await? =>
+                {
+                    Answer::from_bytes(reply)
+                }
+                _ => Answer::value(FoundReply::Absent),
             },
             Self::StoreReply { request, reply: None } => {
-                let absent = Answer::value(None::<Bytes>).into_bytes();
+                let absent = Answer::value(FoundReply::Absent).into_bytes();
                 Answer::value(idempotency::store_new(&rows, &request, &absent, now_ms).await?)
             }
+            Self::RedirectReply { request } => Answer::value(
+                idempotency::store_new(&rows, &request, &redirection(), now_ms).await?,
+            ),
             Self::StoreReply { request, reply } => {
                 let reply = Answer::value(reply).into_bytes();
                 Answer::value(idempotency::store(&rows, &request, &reply, now_ms).await?)
             }
         })
     }
+}
+
+/// Returns what [`KeyCommand::RedirectReply`] stores.
+fn redirection() -> Vec<u8> {
+    Answer::value(FoundReply::Elsewhere).into_bytes()
 }
 
 /// Deletes an existing entity with this header. A type without a layout has data elsewhere, so it must be empty.

@@ -113,7 +113,7 @@ impl Command {
     pub(crate) fn since(&self) -> Since {
         match self {
             Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
-            Self::Replies(_) => Since::Level5,
+            Self::Replies(_) | Self::Key(KeyCommand::RedirectReply { .. }) => Since::Level5,
             command => command.operation_since().unwrap_or(Since::FirstRelease),
         }
     }
@@ -165,7 +165,10 @@ impl Command {
         ) || self.data_type().is_some_and(|data_type| data_type.has_changelog);
         has_changelog
             && !self.is_query()
-            && !matches!(self, Self::Key(KeyCommand::StoreReply { .. }))
+            && !matches!(
+                self,
+                Self::Key(KeyCommand::StoreReply { .. } | KeyCommand::RedirectReply { .. })
+            )
     }
 
     /// Returns whether the command only stages rows, carries stored replies or deletes garbage.

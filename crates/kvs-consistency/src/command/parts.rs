@@ -78,7 +78,9 @@ impl Command {
                 vec![command]
             }
             Self::Key(
-                KeyCommand::FindReply { request } | KeyCommand::StoreReply { request, .. },
+                KeyCommand::FindReply { request }
+                | KeyCommand::StoreReply { request, .. }
+                | KeyCommand::RedirectReply { request },
             ) => {
                 request.map_text(map);
                 Vec::new()

@@ -5,6 +5,8 @@
 //!
 //! The lowest name gets the reply, and every other name gets only the key. A restore of the lowest name deletes the reply, so the
 //! other names refuse to store the key twice. Otherwise a retry would repeat the writes that the restore hasn't undone.
+//!
+//! A [split](super::split) transaction knows its reply only at home, so its lowest name may redirect a retry to the others.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
 
 use super::{Executor, Transaction};
-use crate::protocol::KeyCommand;
+use crate::protocol::key::{FoundReply, KeyCommand};
 use crate::registry::{Command, Failure};
 
 impl Executor {
@@ -80,9 +82,15 @@ impl Executor {
         request: &IdempotentRequest,
     ) -> Result<Option<Vec<u8>>> {
         let Some(first) = names.first() else { return Ok(None) };
-        let query = Command::Key(KeyCommand::FindReply { request: request.clone() });
-        let reply: Option<Bytes> = self.entity(first.clone()).run(query).await?;
-        Ok(reply.map(|Bytes(reply)| reply))
+        for name in names {
+            let query = Command::Key(KeyCommand::FindReply { request: request.clone() });
+            match self.entity(name.clone()).run(query).await? {
+                FoundReply::Here(Bytes(reply)) => return Ok(Some(reply)),
+                FoundReply::Absent if name == first => return Ok(None),
+                FoundReply::Absent | FoundReply::Elsewhere => {}
+            }
+        }
+        Err(partly_restored(first))
     }
 }
 
@@ -147,15 +155,20 @@ impl Transaction {
         if self.stored_reply(names, request).await?.is_some() {
             return Ok(());
         }
-        let name = name.escape_ascii().to_string();
-        Err(DbaError::Ring {
-            operation: "transaction",
-            reason: format!(
-                "an earlier attempt may have been applied in part: {name:?} has its idempotency key, but a restore or a flush has \
-                 removed its reply from another key. It was not applied again; check the data, and use a new idempotency key"
-            ),
-            outcome: Outcome::Unknown,
-            is_retryable: false,
-        })
+        Err(partly_restored(name))
+    }
+}
+
+/// Returns the error for a request whose idempotency key the entity `name` has, although its reply is gone.
+fn partly_restored(name: &[u8]) -> DbaError {
+    let name = name.escape_ascii().to_string();
+    DbaError::Ring {
+        operation: "transaction",
+        reason: format!(
+            "an earlier attempt may have been applied in part: {name:?} has its idempotency key, but a restore or a flush has \
+             removed its reply from another key. It was not applied again; check the data, and use a new idempotency key"
+        ),
+        outcome: Outcome::Unknown,
+        is_retryable: false,
     }
 }

@@ -7,6 +7,7 @@ mod idempotent;
 mod on_demand;
 mod paging;
 mod shapes;
+pub(crate) mod split;
 mod transaction;
 mod wait;
 
@@ -25,7 +26,7 @@ use crate::protocol::transaction::{Unchanged, Watched};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 use crate::routing::database::{split_view, stored_name, without_prefix};
-use crate::routing::{Entities, Local, ReadThrottle, begin_remote};
+use crate::routing::{CrossBucket, Entities, Local, ReadThrottle, begin_remote};
 pub use crate::transaction::LockSet;
 use crate::transaction::{Names, OpenTransaction, check_movable};
 pub(crate) use batch::run_all;
@@ -237,6 +238,10 @@ impl Entities for Executor {
 
     fn view(&self) -> Option<(Database, Arc<dyn Entities>)> {
         self.0.view()
+    }
+
+    fn cross_bucket(&self, options: Option<&mut CallOptions>) -> Option<&Arc<CrossBucket>> {
+        self.0.cross_bucket(options)
     }
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {

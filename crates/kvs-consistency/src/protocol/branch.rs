@@ -1,11 +1,14 @@
 //! The messages of a transaction across buckets. Only nodes send them, each to the owner of a bucket's change log.
 
+use std::time::Duration;
+
 use kvs_core::Result;
 use kvs_core::codec::Bytes;
 use kvs_core::internal::two_phase::BranchId;
 use kvs_core::limits::{at_most, transaction_bytes_max};
 use serde::{Deserialize, Serialize};
 
+use super::KeyCommand;
 use super::transaction::Watched;
 
 /// The maximum size of a transaction's writes.
@@ -35,6 +38,39 @@ pub(crate) enum Request {
     Finish { id: u64, commits: bool },
     /// Asks the home `id` whether the intent of `branch` counts. Reply: `bool`, or `None` while the transaction may still commit.
     Resolve { id: u64, branch: u64 },
+    /// Locks, runs and prepares a part at the transaction's time, without a lease. Reply: [`PreparedPart`] or [`Setback`].
+    Part { part: Part, home: BranchId, time_ms: u64, patience: Duration },
+}
+
+/// All that a transaction does in one bucket, if its steps don't depend on each other's results.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Part {
+    pub(crate) names: Vec<Bytes>,
+    pub(crate) unchanged: Vec<(Bytes, Watched)>,
+    /// The commands that claim an idempotency key, each after its entity's name.
+    pub(crate) claims: Vec<(Bytes, KeyCommand)>,
+    /// The front end that runs the steps.
+    pub(crate) port: String,
+    /// The steps, in the encoding of that front end.
+    pub(crate) steps: Bytes,
+}
+
+/// A part that has its intent.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct PreparedPart {
+    pub(crate) id: u64,
+    /// The result of each step.
+    pub(crate) results: Vec<Bytes>,
+    pub(crate) written_bytes: usize,
+}
+
+/// Why a part has changed nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Setback {
+    /// A lock stayed taken, or an entity expired during the wait. Another attempt may succeed.
+    Busy,
+    /// Only the ordinary protocol can tell the result, for example of a refused step or of a retry.
+    Declined,
 }
 
 /// What a branch does under its lease. New variants go at the end.
@@ -84,7 +120,7 @@ pub(crate) struct Ran {
 impl Request {
     /// Returns whether the request may be repeated after a lost reply. The lease of a lost grant expires.
     pub(crate) fn is_idempotent(&self) -> bool {
-        !matches!(self, Self::Step { .. })
+        !matches!(self, Self::Step { .. } | Self::Part { .. })
     }
 }
 
@@ -101,6 +137,10 @@ mod tests {
         let step = |step| Request::Step { id, step };
         let lock =
             Request::Lock { names: vec![name()], unchanged: vec![(name(), watched)], waits: true };
+        let part =
+            Part { names: vec![name()], port: "p".to_owned(), steps: name(), ..Part::default() };
+        let part =
+            Request::Part { part, home: home.clone(), time_ms, patience: Duration::from_secs(2) };
         for (request, expected) in [
             (lock, &b"\0\x01\x01n\x01\x01n\x08\x01\x01"[..]),
             (
@@ -133,10 +173,14 @@ mod tests {
             (Request::Release { id }, b"\x03\x07"),
             (Request::Finish { id, commits: true }, b"\x04\x07\x01"),
             (Request::Resolve { id, branch: 8 }, b"\x05\x07\x08"),
+            (part, b"\x06\x01\x01n\0\0\x01p\x01n\x01n\x07\x09\x02\0"),
         ] {
             assert_eq!(request.to_bytes().unwrap(), [&[1, 1], expected].concat(), "{request:?}");
         }
         assert_eq!(Some(Granted { id, time_ms }).to_bytes().unwrap(), [1, 1, 1, 7, 9]);
+        let prepared = PreparedPart { id, results: vec![name()], written_bytes: 3 };
+        assert_eq!(Ok::<_, Setback>(prepared).to_bytes().unwrap(), [1, 1, 0, 7, 1, 1, b'n', 3]);
+        assert_eq!(Err::<(), _>(Setback::Declined).to_bytes().unwrap(), [1, 1, 1, 1]);
         let ran = Ran { answer: name(), written_bytes: Some(3) };
         assert_eq!(ran.to_bytes().unwrap(), [1, 1, 1, b'n', 1, 3]);
     }

@@ -69,6 +69,20 @@ pub enum KeyCommand {
     },
     /// Returns `()`. Needs feature level 3, so it tells a client whether the ring has reached that.
     CheckLevel3,
+    /// Like [`StoreReply`](Self::StoreReply) without a reply, but for the lowest name. It tells a retry to look at the other names.
+    RedirectReply {
+        /// See [`FindReply`](Self::FindReply).
+        request: IdempotentRequest,
+    },
+}
+
+/// The reply to [`KeyCommand::FindReply`]. The first two variants are encoded like an `Option`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum FoundReply {
+    Absent,
+    Here(Bytes),
+    /// See [`KeyCommand::RedirectReply`].
+    Elsewhere,
 }
 
 impl KeyCommand {

@@ -5,7 +5,7 @@ pub(crate) mod branch;
 mod build;
 mod changelog;
 mod dump;
-mod key;
+pub(crate) mod key;
 pub(crate) mod lease;
 mod replies;
 pub(crate) mod transaction;

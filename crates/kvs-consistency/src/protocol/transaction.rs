@@ -29,16 +29,6 @@ pub struct Together {
     pub(crate) is_last: bool,
 }
 
-impl Together {
-    pub(crate) fn names(&self) -> BTreeSet<Arc<[u8]>> {
-        self.names.iter().map(|name| name.0.as_slice().into()).collect()
-    }
-
-    pub(crate) fn unchanged(&self) -> Unchanged {
-        self.unchanged.iter().map(|(name, watched)| (name.0.as_slice().into(), *watched)).collect()
-    }
-}
-
 /// The reply to a step that doesn't commit.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StepReply {
@@ -51,4 +41,14 @@ pub(crate) struct StepReply {
 /// Converts a name to its wire form.
 pub(crate) fn bytes(name: &[u8]) -> Bytes {
     Bytes(name.to_vec())
+}
+
+/// Converts names from their wire form.
+pub(crate) fn names_of(names: &[Bytes]) -> BTreeSet<Arc<[u8]>> {
+    names.iter().map(|name| name.0.as_slice().into()).collect()
+}
+
+/// Converts watched entities from their wire form.
+pub(crate) fn unchanged_of(unchanged: &[(Bytes, Watched)]) -> Unchanged {
+    unchanged.iter().map(|(name, watched)| (name.0.as_slice().into(), *watched)).collect()
 }

@@ -8,6 +8,7 @@ use kvs_core::entity::{self, Changes};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, Database, Dba, Result};
 
+use super::cross_bucket::CrossBucket;
 use super::throttle::ReadThrottle;
 use crate::outbox::Sender;
 use crate::protocol::transaction::Unchanged;
@@ -79,6 +80,19 @@ pub trait Entities: Send + Sync + 'static {
     /// If this router adds keyspace events to the writes of another, returns that one.
     /// [`Executor::with_events`](crate::Executor::with_events) has an example.
     fn without_events(&self) -> Option<Arc<dyn Entities>> {
+        None
+    }
+
+    /// If this is the router of a node, returns the node's part in transactions across buckets, and adapts `options` as
+    /// [`begin`](Self::begin) would. That type is internal to kvs, so a transport keeps the default.
+    ///
+    /// ```
+    /// # use kvs_consistency::Entities;
+    /// fn can_coordinate(router: &dyn Entities) -> bool {
+    ///     router.cross_bucket(None).is_some()
+    /// }
+    /// ```
+    fn cross_bucket(&self, _options: Option<&mut CallOptions>) -> Option<&Arc<CrossBucket>> {
         None
     }
 

@@ -21,6 +21,7 @@ mod throttle;
 
 pub use cached_reads::CachedReads;
 pub use cross_bucket::{BranchHandler, CrossBucket};
+pub(crate) use cross_bucket::{PartRunner, Parts};
 pub use entities::Entities;
 pub(crate) use job::JobRouter;
 pub(crate) use local::Local;

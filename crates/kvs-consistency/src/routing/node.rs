@@ -490,7 +490,8 @@ impl Entities for NodeEntities {
         unchanged: &Unchanged,
         options: &CallOptions,
     ) -> Result<Option<Arc<dyn OpenTransaction>>> {
-        let cross_bucket = self.cross_bucket.as_ref().filter(|it| it.is_needed(names));
+        let cross_bucket =
+            self.cross_bucket.as_ref().filter(|it| it.is_needed(names.iter().map(|name| &**name)));
         let checked = if cross_bucket.is_some() { names.len() } else { 1 };
         if !names.is_empty() && names.iter().take(checked).all(|name| self.region.is_here(name)) {
             // The only replica of all the buckets needs no two-phase commit.
@@ -510,6 +511,10 @@ impl Entities for NodeEntities {
             return Err(DbaError::Apart { name: text(names.first()), other: text(names.last()) });
         }
         Box::pin(cross_bucket.begin(names, unchanged, options)).await.map(Some)
+    }
+
+    fn cross_bucket(&self, _: Option<&mut CallOptions>) -> Option<&Arc<CrossBucket>> {
+        self.cross_bucket.as_ref()
     }
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {

@@ -18,6 +18,7 @@ use kvs_core::env::Env;
 use kvs_core::internal::key_events::KeyEvents;
 use kvs_core::{CallOptions, Dba, EntityStore, Result};
 
+use super::cross_bucket::CrossBucket;
 use super::entities::Entities;
 use super::throttle::ReadThrottle;
 use crate::protocol::transaction::Unchanged;
@@ -112,6 +113,13 @@ impl Entities for Reporting {
 
     fn without_events(&self) -> Option<Arc<dyn Entities>> {
         Some(self.inner.clone())
+    }
+
+    fn cross_bucket(&self, mut options: Option<&mut CallOptions>) -> Option<&Arc<CrossBucket>> {
+        if let Some(options) = options.as_deref_mut() {
+            options.reports_events |= self.is_on(options);
+        }
+        self.inner.cross_bucket(options)
     }
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {

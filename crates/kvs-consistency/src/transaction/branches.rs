@@ -3,7 +3,7 @@
 //! A branch is an ordinary transaction under a lease. Unlike with [`Leases`](super::Leases), it keeps its writes between the steps,
 //! and is over once it has lost its lease.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ use crate::registry::Command;
 use crate::reply::Answer;
 
 /// How long a sender that doesn't wait still waits. Most locks are free again by then.
-const TRY_MAX: Duration = Duration::from_millis(2);
+pub(crate) const TRY_MAX: Duration = Duration::from_millis(2);
 /// The id that no branch has.
 const NO_ID: u64 = 0;
 
@@ -39,6 +39,20 @@ pub(crate) struct Branches {
     store: Arc<dyn EntityStore>,
     env: Env,
     leases: Arc<LeaseTable>,
+    reserved: Arc<Mutex<BTreeSet<u64>>>,
+}
+
+/// The id of a home that has no lease. Until this is dropped, the transaction may still commit.
+pub(crate) struct Reservation {
+    pub(crate) home: BranchId,
+    epoch: u64,
+    reserved: Arc<Mutex<BTreeSet<u64>>>,
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.reserved.lock().remove(&self.home.id);
+    }
 }
 
 /// Each lease by the id of its branch, with the task that expires it.
@@ -79,7 +93,43 @@ impl LeaseTable {
 
 impl Branches {
     pub(crate) fn new(store: Arc<dyn EntityStore>, env: Env) -> Self {
-        Self { store, env, leases: Arc::default() }
+        Self { store, env, leases: Arc::default(), reserved: Arc::default() }
+    }
+
+    pub(crate) fn new_id(&self) -> u64 {
+        self.env.random.next_u64().max(NO_ID + 1)
+    }
+
+    /// Reserves an id for a home in the bucket of the change log `log`, if this node owns it.
+    pub(crate) fn reserve(&self, log: Bytes) -> Option<Reservation> {
+        let (epoch, id) = (self.two_phase().ok()?.epoch(&log.0)?, self.new_id());
+        self.reserved.lock().insert(id);
+        Some(Reservation { home: BranchId { log, id }, epoch, reserved: self.reserved.clone() })
+    }
+
+    /// Returns whether no other owner can have told an intent of `reservation` to abort. Call it once home has its locks.
+    pub(crate) fn is_intact(&self, reservation: &Reservation) -> bool {
+        self.two_phase()
+            .is_ok_and(|it| it.epoch(&reservation.home.log.0) == Some(reservation.epoch))
+    }
+
+    /// Locks `names` without a lease. Returns `None` if that takes longer than `patience`.
+    pub(crate) async fn begin(
+        &self,
+        names: Names,
+        unchanged: &Unchanged,
+        patience: Option<Duration>,
+        options: &CallOptions,
+    ) -> Result<Option<Local>> {
+        let transactions = self.store.transactions();
+        let locking = transactions.begin_all(names.clone(), options);
+        let begun = match patience {
+            Some(patience) => timeout(patience, locking).await,
+            None => Ok(locking.await),
+        };
+        let Ok(begun) = begun else { return Ok(None) };
+        let open = Open::of(&*self.store, begun?, names, unchanged, options).await?.into_open()?;
+        Ok(Some(Local::new(self.store.clone(), self.env.clone(), open)))
     }
 
     /// Begins a branch. Returns `None` if a lock is taken, unless it `waits`.
@@ -90,15 +140,10 @@ impl Branches {
         waits: bool,
         options: &CallOptions,
     ) -> Result<Option<Granted>> {
-        let (store, transactions) = (&*self.store, self.store.transactions());
-        let locking = transactions.begin_all(names.clone(), options);
-        let begun = if waits { Ok(locking.await) } else { timeout(TRY_MAX, locking).await };
-        let Ok(begun) = begun else { return Ok(None) };
-        let open = Open::of(store, begun?, names, unchanged, options).await?.into_open()?;
-        let transaction = AsyncMutex::new(Local::new(self.store.clone(), self.env.clone(), open));
+        let begun = self.begin(names, unchanged, (!waits).then_some(TRY_MAX), options).await?;
+        let Some(transaction) = begun.map(AsyncMutex::new) else { return Ok(None) };
         let lease = Arc::new(Lease { transaction, used: Mutex::new(Instant::now()) });
-        let (id, idle_max) =
-            (self.env.random.next_u64().max(NO_ID + 1), store.cluster().stretch(IDLE_MAX));
+        let (id, idle_max) = (self.new_id(), self.store.cluster().stretch(IDLE_MAX));
         // Lock the table first, so that the expiry task finds the lease.
         let mut leases = self.leases.0.lock();
         if leases.len() >= LEASES_MAX {
@@ -142,7 +187,8 @@ impl Branches {
         Some(result)
     }
 
-    async fn run_step(
+    /// Like [`step`](Self::step), for a `transaction` that needs no lease.
+    pub(crate) async fn run_step(
         &self,
         transaction: &Local,
         branch: &BranchId,
@@ -244,7 +290,7 @@ impl Branches {
         id: u64,
         options: &CallOptions,
     ) -> Result<Option<bool>> {
-        if self.leases.get(home.id).is_some() {
+        if self.leases.get(home.id).is_some() || self.reserved.lock().contains(&home.id) {
             return Ok(None);
         }
         let turn = self.two_phase()?.begin_resolution(home, options).await?;

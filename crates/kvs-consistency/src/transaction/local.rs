@@ -29,7 +29,7 @@ pub(crate) async fn begin(
     Ok(Arc::new(Local::new(store, env, open)))
 }
 
-pub(super) struct Local {
+pub(crate) struct Local {
     store: Arc<dyn EntityStore>,
     env: Env,
     /// Replaces `env` once the time is frozen.
@@ -85,6 +85,14 @@ impl Local {
                 ..self.env.clone()
             }
         });
+    }
+
+    /// Like [`freeze_at`](Self::freeze_at), for a time from before the locks were taken. Returns `false` if an entity has expired
+    /// since, because another client may have seen that.
+    pub(crate) async fn freeze_in_past(&self, time_ms: u64) -> Result<bool> {
+        let now_ms = self.env.clock.now_ms();
+        self.freeze_at(time_ms).await;
+        Ok(now_ms <= time_ms || !self.open().await?.expires_by(now_ms).await?)
     }
 
     /// Returns the environment of the commands.

@@ -6,7 +6,7 @@ use kvs_core::env::Env;
 use kvs_core::{CallOptions, EntityStore, Result, Value};
 
 use super::open::{Open, Opened};
-use crate::protocol::transaction::{StepReply, Together, bytes};
+use crate::protocol::transaction::{StepReply, Together, bytes, names_of, unchanged_of};
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply};
 
@@ -48,7 +48,7 @@ pub(super) async fn run_step(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Stepped, Failure> {
-    let (names, unchanged) = (step.names(), step.unchanged());
+    let (names, unchanged) = (names_of(&step.names), unchanged_of(&step.unchanged));
     let Together { commands, is_last, .. } = step;
     let first = names.first().cloned().unwrap_or_default();
     let begun = match turn {

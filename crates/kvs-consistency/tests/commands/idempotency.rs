@@ -180,6 +180,7 @@ fn the_commands_keep_their_encoding() {
     for (command, number, rest) in [
         (KeyCommand::Idempotent { request: request.clone(), command: bytes() }, 4, &[1, 9][..]),
         (KeyCommand::FindReply { request: request.clone() }, 5, &[]),
+        (KeyCommand::RedirectReply { request: request.clone() }, 10, &[]),
         (KeyCommand::StoreReply { request, reply: Some(bytes()) }, 6, &[1, 1, 9]),
     ] {
         let expected = [&[1, 21, number][..], &encoded, rest].concat();

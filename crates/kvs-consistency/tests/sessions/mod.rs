@@ -9,6 +9,7 @@ mod cross_bucket;
 mod feeds;
 mod gc;
 mod hashes;
+mod home_last;
 mod hot_keys;
 mod leaderboards;
 mod replacements;

@@ -61,6 +61,14 @@ pub async fn find(rows: &Rows, request: &IdempotentRequest) -> Result<Option<Vec
     Ok(read(rows, request).await?.map(|(_, reply)| reply))
 }
 
+/// Returns whether `request` has a reply whose window hasn't passed at `now_ms`. [`store_new`] has an example.
+///
+/// # Errors
+/// Those of [`find`].
+pub async fn is_current(rows: &Rows, request: &IdempotentRequest, now_ms: u64) -> Result<bool> {
+    Ok(read(rows, request).await?.is_some_and(|(expiry, _)| u64::from_be_bytes(expiry) >= now_ms))
+}
+
 /// Stores the reply to `request` until the key's window has passed, counted from `now_ms`.
 ///
 /// # Errors
@@ -85,6 +93,7 @@ pub async fn store(
 /// # let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"orders");
 /// let request = IdempotencyKey::new("order-7")?.request(b"two tickets");
 /// idempotency::store_new(&rows, &request, b"row 12", 0).await?;
+/// assert!(idempotency::is_current(&rows, &request, 1).await?);
 /// assert!(idempotency::store_new(&rows, &request, b"row 13", 1).await.is_err());
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```

@@ -168,6 +168,12 @@ pub trait TwoPhase: Send + Sync {
     /// earlier, so neither a full disk nor a full queue, a fence or a block on writes refuses them.
     async fn begin_resolution(&self, branch: &BranchId, options: &CallOptions) -> Result<Turn>;
 
+    /// If this store owns the bucket of `name`, returns a number that changes whenever it loses the bucket and regains it.
+    fn epoch(&self, name: &[u8]) -> Option<u64>;
+
+    /// Returns whether this store is the only replica of the bucket of `name`. A transaction on such buckets needs no intents.
+    fn is_sole_replica(&self, name: &[u8]) -> bool;
+
     /// Returns the intents and decisions in the buckets that this store owns.
     fn unresolved(&self) -> Vec<Unresolved>;
 }

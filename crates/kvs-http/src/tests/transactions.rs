@@ -252,7 +252,7 @@ async fn a_key_that_is_being_restored_makes_the_client_retry() {
     }
 }
 
-/// Each node owns one wallet. The last node has no HTTP port, so its wallet's transactions run away from their owner.
+/// Each node owns some wallets and ledgers. The last node has no HTTP port, so its keys' steps run away from their owner.
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_purchases_on_a_ring_apply_once_and_never_overdraw() {
     let (_directory, nodes) = ring().await;
@@ -261,11 +261,17 @@ async fn concurrent_purchases_on_a_ring_apply_once_and_never_overdraw() {
         port.serve_peers(kvs);
         port
     });
-    for (index, kvs) in nodes.iter().enumerate() {
-        let owners = kvs.node().unwrap().owners();
-        let mut groups = (0..10_000).map(|number| format!("{{{index}/{number}}}"));
-        let group = groups.find(|it| owners.owner(it.as_bytes()) == Owner::Here).unwrap();
-        let (coins, ledger) = (format!("{group}/coins"), format!("{group}/ledger"));
+    let tag_of = |index: usize| {
+        let owners = nodes[index].node().unwrap().owners();
+        let mut tags = (0..10_000).map(|number| format!("{{{index}/{number}}}"));
+        tags.find(|it| owners.owner(it.as_bytes()) == Owner::Here).unwrap()
+    };
+    for (index, other) in [(0, 0), (1, 1), (2, 2), (0, 1), (1, 0), (1, 2)] {
+        let kvs = &nodes[index];
+        let (coins, ledger) = (
+            format!("{}/coins/{other}", tag_of(index)),
+            format!("{}/ledger/{index}", tag_of(other)),
+        );
         let gift = json!({ "steps": [{ "increment": { "key": coins, "by": 100 } }] });
         let purchase = json!({ "steps": [
             { "put_entry": { "key": ledger, "value": "-30" } },
@@ -286,6 +292,13 @@ async fn concurrent_purchases_on_a_ring_apply_once_and_never_overdraw() {
         assert_eq!(buy_at(&ports[0]).await, first);
         assert_eq!(kvs.feed::<String>(&*ledger).len().await.unwrap(), 3);
         assert_eq!(retry(&ports[0], 0, &gift).await.0, 422);
+
+        // A retry may have other bytes.
+        let bought = retry(&ports[0], 102, &purchase).await;
+        let (status, _, again) =
+            ask(&ports[1], "post", PATH, "Idempotency-Key: 102\r\n", &format!("{purchase:#}"))
+                .await;
+        assert_eq!((200, 200, again), (status, bought.0, bought.1));
     }
 }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use kvs::entities::{Bytes, Executor, Unchanged};
 use kvs::{CallOptions, DbaError, Outcome, Value as _};
 use kvs_frontend::port::reply_buffer::{Charge, Overflow};
+use serde::Serialize;
 
 use super::commands;
 use super::read::Reader;
@@ -81,7 +82,14 @@ async fn run_steps(
         };
         results.push(result.map_err(|error| error.at_step(index))?);
     }
-    let json = serde_json::to_vec(&TransactionResults { results });
-    let body = Bytes(json.map_err(|error| DbaError::encode("results", error))?);
-    Ok(StoredResponse { status: 200, body, request_digest: None })
+    Ok(response(to_json(&TransactionResults { results })?))
+}
+
+/// Returns the response of a transaction whose steps have all succeeded.
+pub(super) fn response(body: Bytes) -> StoredResponse {
+    StoredResponse { status: 200, body, request_digest: None }
+}
+
+pub(super) fn to_json(results: &impl Serialize) -> Result<Bytes, DbaError> {
+    serde_json::to_vec(results).map(Bytes).map_err(|error| DbaError::encode("results", error))
 }

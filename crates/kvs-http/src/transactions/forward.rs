@@ -7,12 +7,13 @@ use async_trait::async_trait;
 use kvs::cluster::sharding::{Call, Handled, Handler};
 use kvs::entities::{Bytes, Executor, IdempotentRequest};
 use kvs::env::uncancelled;
+use kvs::internal::Split;
 use kvs::{CallOptions, Database, DbaError, Kvs};
 use kvs_frontend::port::owners::{Owners, reroute, should_reroute};
 use serde::{Deserialize, Serialize};
 
 use super::steps::{self, Step};
-use super::{canonical, execute};
+use super::{canonical, execute, split};
 use crate::keyed_request::KeyedRequest;
 use crate::response::{ApiError, ApiResult};
 use crate::stored_response::StoredResponse;
@@ -33,6 +34,24 @@ impl Message {
         let request = self.once.clone()?;
         Some(KeyedRequest::new(request, canonical::encode(&self.json.0).as_deref()))
     }
+
+    /// Runs the message's `steps` with this node as their coordinator. `plan` is their split, if they have one.
+    async fn run(
+        &self,
+        entities: &Executor,
+        steps: &[Step],
+        plan: Option<&Split>,
+        options: &CallOptions,
+    ) -> Result<StoredResponse, DbaError> {
+        let once = self.keyed_request();
+        if let Some(plan) = plan
+            && let Some(response) =
+                Box::pin(split::run(plan, steps, &self.json.0, once.as_ref(), options)).await?
+        {
+            return Ok(response);
+        }
+        execute::run(entities, steps, once, options).await
+    }
 }
 
 /// A port's membership in the region. The node runs forwarded transactions until this is dropped.
@@ -46,6 +65,7 @@ impl Forwarding {
     pub(crate) fn start(kvs: &Kvs) -> Option<Self> {
         let entities = Arc::new(kvs.entities().clone());
         let region = kvs.sharding()?.start(REGION, Receiver(Arc::downgrade(&entities))).ok()?;
+        split::serve_peers(&entities);
         Some(Self { owners: Owners::new(region), _entities: entities })
     }
 }
@@ -57,10 +77,11 @@ pub(crate) async fn run(
     steps: &[Step],
     message: Message,
 ) -> ApiResult<StoredResponse> {
-    let options = CallOptions::default();
-    let run_here = || execute::run(entities, steps, message.keyed_request(), &options);
+    let (options, plan) = (CallOptions::default(), split::plan(entities, steps));
+    let run_here = || message.run(entities, steps, plan.as_ref(), &options);
     if let Some((Forwarding { owners, .. }, first)) = forwarding.zip(steps.first()) {
-        let key = message.database.qualify(first.key().as_bytes());
+        let key =
+            message.database.qualify(plan.as_ref().map_or(first.key().as_bytes(), Split::home_key));
         if owners.region.is_here(&key) {
             match run_here().await {
                 Err(error) if should_reroute(&error) => {}
@@ -96,7 +117,8 @@ impl Handler for Receiver {
         };
         let (entities, options) = (entities.database(message.database), call.options());
         Handled::Later(Box::pin(uncancelled(async move {
-            match execute::run(&entities, &steps, message.keyed_request(), &options).await {
+            let plan = split::plan(&entities, &steps);
+            match message.run(&entities, &steps, plan.as_ref(), &options).await {
                 Ok(response) => Ok(Some(response)),
                 Err(error) if should_reroute(&error) => Err(reroute(error)),
                 Err(error) => Ok(Some(ApiError::from(error).into())),

@@ -2,7 +2,7 @@
 //!
 //! The node that receives a request parses its [`steps`], and [`forward`]s it to the owner of its keys. The owner [`execute`]s the
 //! steps in one transaction of the store. [`commands`] maps each step to the typed handles, and [`read`] finds the values for reads
-//! and [`condition`]s. A retry is recognized by its [`canonical`] form.
+//! and [`condition`]s. If the keys have several buckets, [`split`] sends each its own steps. A retry is recognized by its [`canonical`] form.
 
 mod canonical;
 mod commands;
@@ -10,4 +10,5 @@ mod condition;
 mod execute;
 pub(crate) mod forward;
 mod read;
+mod split;
 pub(crate) mod steps;

@@ -32,7 +32,7 @@ pub(crate) struct TransactionRequest<'a> {
     /// Each step sees the writes of the earlier ones.
     #[serde(borrow)]
     #[schema(value_type = Vec<Step>, min_items = 1)]
-    steps: Vec<&'a RawValue>,
+    pub(crate) steps: Vec<&'a RawValue>,
 }
 
 /// A step: an object with one field, which names the operation.

@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs::entities::{Bytes, Executor, LockSet, Unchanged};
+use kvs::entities::{Bytes, Executor, IdempotentRequest, LockSet, Unchanged};
 use kvs::env::Backoff;
 use kvs::{CallOptions, Database, DbaError};
 use kvs_frontend::access::users::User;
@@ -93,13 +93,21 @@ impl Batch {
         None
     }
 
-    fn reply(&self) -> Reply {
+    pub(super) fn reply(&self) -> Reply {
         Reply::new(if self.is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 })
     }
 
     /// Returns the stored names of the declared keys.
     fn declared<C: FromIterator<Vec<u8>>>(&self) -> C {
         self.keys.iter().map(|Bytes(key)| key.clone()).collect()
+    }
+
+    /// Returns the steps before the idempotency key, and that key.
+    pub(super) fn steps_and_key(&self) -> (&[Step], Option<&IdempotentRequest>) {
+        match self.steps.split_last() {
+            Some((Step::Once(request), steps)) => (steps, Some(request)),
+            _ => (&self.steps, None),
+        }
     }
 
     pub(super) fn has_script(&self) -> bool {
@@ -113,6 +121,12 @@ impl Batch {
         options: &CallOptions,
         reply: &mut Reply,
     ) -> Committed {
+        if let Some(split) = self.split(server, options) {
+            match Box::pin(self.write_split(&split, server, options, reply)).await {
+                Ok(false) => *reply = self.reply(),
+                committed => return Ok(committed.map(drop)),
+            }
+        }
         let (mut undeclared, deadline) = (BTreeSet::new(), Instant::now() + RESTARTS_MAX);
         loop {
             let known = undeclared.len();
@@ -166,10 +180,7 @@ impl Batch {
         reply: &mut Reply,
         placement: &mut Placement,
     ) -> Committed {
-        let (steps, once) = match self.steps.split_last() {
-            Some((Step::Once(request), steps)) => (steps, Some(request)),
-            _ => (self.steps.as_slice(), None),
-        };
+        let (steps, once) = self.steps_and_key();
         // Only an idempotency key needs the set.
         let keys: BTreeSet<_> = if once.is_some() { self.declared() } else { BTreeSet::new() };
         let unchanged = self.unchanged.iter();
@@ -228,10 +239,7 @@ impl Batch {
                     return Ok(Ok(()));
                 }
                 if let Some(request) = once.filter(|_| !locks.has_failed()) {
-                    let replies = reply.finish();
-                    let stored = replies.to_vec();
-                    reply.append_response(replies);
-                    transaction.store_reply(&keys, request, stored).await?;
+                    transaction.store_reply(&keys, request, copy_of(reply)).await?;
                 }
             }
         }
@@ -284,6 +292,29 @@ fn conclude(mut reply: Reply, committed: Committed) -> BatchResult {
     committed??;
     reply.check()?;
     Ok(reply.finish())
+}
+
+/// Returns the bytes of `reply`, to store them for an idempotency key.
+pub(super) fn copy_of(reply: &mut Reply) -> Vec<u8> {
+    let replies = reply.finish();
+    let bytes = replies.to_vec();
+    reply.append_response(replies);
+    bytes
+}
+
+/// Like [`run_steps`], for commands that run at their owner, without scripts. Returns `None` if one aborts or publishes.
+pub(super) async fn run_at_owner(
+    steps: &[Step],
+    server: &Arc<Server>,
+    (transaction, locks): (&Executor, &LockSet),
+    reply: &mut Reply,
+) -> Option<()> {
+    let (deferred, limit) =
+        (Deferred::default(), TimeLimit { time: FIRST_ATTEMPT, began_at_owner: true });
+    run_steps(steps, server, transaction, locks, &deferred, reply, (&mut Placement::Thread, limit))
+        .await
+        .ok()?;
+    (!locks.has_failed() && deferred.is_empty() && deferred.take_events().is_empty()).then_some(())
 }
 
 /// Executes the commands of a batch in `transaction`, and writes the array of their replies.

@@ -1,5 +1,6 @@
 //! Takes a [`Batch`] to the Redis port of the node that [owns](kvs_frontend::port::owners) its keys.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use kvs_frontend::port::owners::reroute;
 
 use super::execute::{COMMIT_TIME, NO_KEY};
 use super::result::{BatchResult, decode, into_response};
+use super::split;
 use crate::call::{Batch, Owners, Server, Step};
 use crate::wire::{Detail, ErrorReply, Response};
 
@@ -74,8 +76,10 @@ async fn attempt(batch: &mut Batch, server: &Arc<Server>, options: &CallOptions)
     {
         return result;
     }
-    let first = batch.keys.iter().min().or(batch.unchanged.first().map(|(key, _)| key));
-    let Some((owners, Bytes(first))) = server.peers.owners.get().zip(first) else {
+    let home = batch.split(server, options).map(|split| Bytes(split.home_key().to_vec()));
+    let lowest = || batch.keys.iter().min().or(batch.unchanged.first().map(|(key, _)| key));
+    let Some((owners, Bytes(first))) = server.peers.owners.get().zip(home.as_ref().or_else(lowest))
+    else {
         return batch.execute(server, options).await?;
     };
     if options.has_fallback && !server.has_peers() && owners.region.is_here(first) {
@@ -115,7 +119,7 @@ async fn forward(
         }
         Ok(None) => return batch.execute_on_remote_keys(server, options, retry_for).await,
         Ok(Some(Err(error))) => return Err(error),
-        Ok(Some(Ok(replies))) => match advance_session(first, server, options).await {
+        Ok(Some(Ok(replies))) => match advance_session(batch, server, options).await {
             Ok(()) => return Ok(replies),
             Err(error) => ErrorReply::with_outcome(&error, Outcome::Unknown, true),
         },
@@ -127,17 +131,22 @@ async fn forward(
     Err(error)
 }
 
-/// Advances the session past the reads and writes of a forwarded batch. All its keys are in one bucket, so one
-/// linearizable read is enough.
+/// Advances the session past the reads and writes of a forwarded batch, with one linearizable read in each of its buckets.
 async fn advance_session(
-    first: &[u8],
+    batch: &Batch,
     server: &Server,
     options: &CallOptions,
 ) -> Result<(), DbaError> {
-    if options.session.is_some() {
-        let options = options.clone().consistency(Consistency::Linearizable);
-        let seen = server.stored_keys().run(&first.into(), Command::TypeOf, &options).await?;
-        let _: Option<String> = seen.take()?;
+    if options.session.is_none() {
+        return Ok(());
+    }
+    let (entities, options) =
+        (server.stored_keys(), options.clone().consistency(Consistency::Linearizable));
+    let keys = batch.keys.iter().chain(batch.unchanged.iter().map(|(key, _)| key));
+    let by_bucket = BTreeMap::from_iter(keys.map(|Bytes(key)| (entities.ledger(key), key)));
+    for key in by_bucket.into_values() {
+        let _: Option<String> =
+            entities.run(&key.as_slice().into(), Command::TypeOf, &options).await?.take()?;
     }
     Ok(())
 }
@@ -146,7 +155,10 @@ async fn advance_session(
 pub(crate) fn serve_peers(server: &Arc<Server>) {
     let Some(sharding) = server.kvs.sharding() else { return };
     match sharding.start(REGION, Receiver(Arc::downgrade(server))) {
-        Ok(region) => drop(server.peers.owners.set(Owners::new(region))),
+        Ok(region) => {
+            drop(server.peers.owners.set(Owners::new(region)));
+            split::serve_peers(server);
+        }
         // Another server on this node has already joined the region.
         Err(error) => {
             tracing::debug!(target: TARGET, %error, "this server will not receive forwarded transactions")

@@ -108,7 +108,7 @@ impl Call {
     }
 }
 
-/// Forwards each batch to the owner of its smallest key.
+/// Forwards each batch to the owner of one of its keys.
 pub(crate) type Owners = owners::Owners<Batch, Raw>;
 
 /// Fails if a transaction's replies so far, which have this many `bytes`, are too large.

@@ -181,3 +181,30 @@ async fn errors_count_on_the_node_of_their_client() {
     assert!(!info.contains("WRONGTYPE"), "{info}");
     ring.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_across_buckets_has_its_replies_in_order_and_counts_once() {
+    let ring = Ring::start::<3>().await;
+    for n in 0..GROUPS {
+        let (mut raw, other) = (Raw::connect(&ring.ports[n % 3]).await, (n + 1) % GROUPS);
+        let (tickets, board) = (format!("{{{n}}}tickets"), format!("{{{other}}}board"));
+        let play = format!(
+            "MULTI\r\nDECR {tickets}\r\nZINCRBY {board} 5 ann\r\nLPOP {tickets}\r\nGET {tickets}\r\nEXEC ID play\r\n"
+        );
+        let first = raw.replies_to(&play).await;
+        assert!(
+            first.contains("*4\r\n:-1\r\n$1\r\n5\r\n-WRONGTYPE") && first.ends_with("$2\r\n-1\r\n"),
+            "{first}"
+        );
+        assert_eq!(raw.replies_to(&play).await, first);
+
+        let watched = format!("{{{}}}watched", (n + 2) % GROUPS);
+        let spend = format!("MULTI\r\nDECR {tickets}\r\nZINCRBY {board} 1 ann\r\nEXEC\r\n");
+        let changed =
+            raw.replies_to(&format!("WATCH {watched}\r\nINCR {watched}\r\n{spend}")).await;
+        assert!(changed.ends_with("*-1\r\n"), "{changed}");
+        let unchanged = raw.replies_to(&format!("WATCH {watched}\r\n{spend}")).await;
+        assert!(unchanged.ends_with("*2\r\n:-2\r\n$1\r\n6\r\n"), "{unchanged}");
+    }
+    ring.stop().await;
+}

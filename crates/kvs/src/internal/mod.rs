@@ -23,8 +23,9 @@ pub use kvs_collections::stream::{GroupCommand, StreamCommand};
 pub use kvs_collections::string::StringCommand;
 pub use kvs_collections::zset::ZSetCommand;
 pub use kvs_consistency::internal::{
-    Build, Fence, ReplyCache, Sorted, Sorter, StoredReplies, check_listing, checked_listing,
-    for_job, into_waves, remaining_names, without_database_prefixes,
+    Build, Fence, Home, KeyUse, ReplyCache, Sorted, Sorter, Split, StepRunner, StoredReplies,
+    check_listing, checked_listing, for_job, into_waves, remaining_names, serve_steps,
+    without_database_prefixes,
 };
 pub use kvs_consistency::{KeyCommand, MovePhase, RedisSettings, WholeCommand};
 pub use kvs_core::RowRef;

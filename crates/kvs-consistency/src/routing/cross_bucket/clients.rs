@@ -17,7 +17,7 @@ use super::CrossBucket;
 use super::coordinator::{Active, not_applied};
 use crate::protocol::branch::Step;
 use crate::protocol::lease::{Granted, LeaseCommand};
-use crate::protocol::transaction::{StepReply, Together};
+use crate::protocol::transaction::{StepReply, Together, names_of, unchanged_of};
 use crate::registry::Command;
 use crate::reply::{Answer, StoredReply};
 use crate::transaction::{Lease, lease_address};
@@ -125,7 +125,8 @@ impl CrossBucket {
                 (options.deadline, options.session.clone());
             return Ok(kept);
         }
-        let open = self.open(&step.names(), &step.unchanged(), options).await?;
+        let open =
+            self.open(&names_of(&step.names), &unchanged_of(&step.unchanged), options).await?;
         Ok(ClientTransaction { open, applied: Vec::new() })
     }
 
@@ -137,7 +138,8 @@ impl CrossBucket {
         digest: u64,
         options: &CallOptions,
     ) -> Result<Answer> {
-        let (first, answer) = (step.names().pop_first().unwrap_or_default(), Answer::value(()));
+        let (first, answer) =
+            (names_of(&step.names).pop_first().unwrap_or_default(), Answer::value(()));
         let committing = async {
             let mut transaction = self.resume(kept, step, options).await?;
             transaction.catch_up(step).await.map_err(not_applied)?;

@@ -26,7 +26,7 @@ use crate::transaction::{
 };
 
 /// The maximum number of buckets in a transaction.
-const BUCKETS_MAX: usize = 64;
+pub(super) const BUCKETS_MAX: usize = 64;
 const BUCKETS: &str =
     "the number of buckets in a transaction, which a common hash tag or database 1 reduces to one,";
 /// How long it may take to commit once it has begun.
@@ -44,8 +44,8 @@ struct Wanted {
 
 impl CrossBucket {
     /// Returns whether the ring can run transactions across buckets, and `names` need one.
-    pub(in crate::routing) fn is_needed(&self, names: &Names) -> bool {
-        let mut buckets = names.iter().map(|name| self.store.cluster().part_of(name));
+    pub(crate) fn is_needed<'a>(&self, names: impl Iterator<Item = &'a [u8]>) -> bool {
+        let mut buckets = names.map(|name| self.store.cluster().part_of(name));
         let first = buckets.next();
         buckets.any(|bucket| Some(bucket) != first) && may_span_buckets(&*self.store)
     }
@@ -76,10 +76,7 @@ impl CrossBucket {
             let (bucket, empty) = self.locate(name)?;
             wanted.entry(bucket).or_insert(empty).unchanged.push((bytes(name), *watched));
         }
-        // Each step must know its own outcome, so none is deferred to a pipeline.
-        let (node, mut options) = (self.clone(), options.clone());
-        options.command = None;
-        options.pending.take().map_or(Ok(()), |pending| pending.forward())?;
+        let (node, options) = (self.clone(), step_options(options)?);
         // A lock that is granted to a cancelled caller would block its key until the lease expires.
         let open = uncancelled(Box::pin(async move { node.lock_all(wanted, options).await })).await;
         let open = open.map_err(not_applied)?;
@@ -89,9 +86,16 @@ impl CrossBucket {
 
     /// Returns the bucket of the entity `name`, and a request for no entities there.
     fn locate(&self, name: &[u8]) -> Result<(u32, Wanted)> {
-        let located = self.store.cluster().part_of(name).zip(self.store.change_logs().log_of(name));
-        let (bucket, log) = located.ok_or_else(|| retryable("this node has no ring yet"))?;
-        Ok((bucket, Wanted { log: bytes(&log), names: Vec::new(), unchanged: Vec::new() }))
+        let (bucket, log) = (self.bucket_of(name)?, self.log_of(name)?);
+        Ok((bucket, Wanted { log, names: Vec::new(), unchanged: Vec::new() }))
+    }
+
+    pub(crate) fn bucket_of(&self, name: &[u8]) -> Result<u32> {
+        self.store.cluster().part_of(name).ok_or_else(no_ring)
+    }
+
+    pub(super) fn log_of(&self, name: &[u8]) -> Result<Bytes> {
+        Ok(bytes(&self.store.change_logs().log_of(name).ok_or_else(no_ring)?))
     }
 
     /// Tries all locks at once if that saves round trips. If one is taken, it waits for each in order, which can't deadlock.
@@ -151,8 +155,32 @@ impl CrossBucket {
         }
     }
 
-    /// Unlocks the `branches` of a transaction that has stopped in `phase`. What fails here is left to the expiry of the leases, and
-    /// to recovery.
+    /// Unlocks the `branches` of a transaction that has stopped in `phase`, in the background. What fails here is left to the expiry
+    /// of the leases, and to recovery.
+    pub(super) fn abandon(self: &Arc<Self>, branches: Vec<BranchId>, phase: Phase) {
+        if !matches!(phase, Phase::Done) && Handle::try_current().is_ok() {
+            spawn(self.clone().unlock(branches, phase));
+        }
+    }
+
+    /// Advances the session of a committed transaction, if it has one, past the finishes of its `branches`.
+    pub(super) async fn advance_session(
+        &self,
+        branches: &[BranchId],
+        options: &CallOptions,
+    ) -> Result<()> {
+        if options.session.is_none() {
+            return Ok(());
+        }
+        // Home sends the same requests, but only their replies advance the session.
+        self.finish_all(branches, true, options).await.map_err(|error| DbaError::Ring {
+            operation: "a transaction",
+            reason: format!("its session couldn't be advanced: {}", reason_of(error)),
+            outcome: Outcome::Unknown,
+            is_retryable: true,
+        })
+    }
+
     async fn unlock(self: Arc<Self>, mut branches: Vec<BranchId>, phase: Phase) {
         let options = &CallOptions::default();
         let release = async |it: &BranchId| {
@@ -192,7 +220,7 @@ impl Leases {
 type SharedLeases = Arc<parking_lot::Mutex<Leases>>;
 
 /// How far a transaction has come, with its home.
-enum Phase {
+pub(super) enum Phase {
     Running,
     Preparing(BranchId),
     Deciding(BranchId),
@@ -270,7 +298,7 @@ impl Active {
 
     /// Returns the bucket and the branch of one of the transaction's entities.
     fn branch_of(&self, name: &[u8]) -> Result<(u32, &Branch)> {
-        let bucket = self.node.locate(name)?.0;
+        let bucket = self.node.bucket_of(name)?;
         let unknown =
             || refused(format!("{} is not one of the transaction's entities", name.escape_ascii()));
         Ok((bucket, self.branches.get(&bucket).ok_or_else(unknown)?))
@@ -362,27 +390,14 @@ impl Active {
         self.phase = Phase::Deciding(home.id.clone());
         self.step::<()>(home, Step::Decide { branches: ids.clone() }).await?;
         self.phase = Phase::Done;
-
-        if self.options.session.is_some() {
-            // Home sends the same requests, but only their replies advance the session.
-            let finished = self.node.finish_all(&ids, true, &self.options).await;
-            finished.map_err(|error| DbaError::Ring {
-                operation: "a transaction",
-                reason: format!("its session couldn't be advanced: {}", reason_of(error)),
-                outcome: Outcome::Unknown,
-                is_retryable: true,
-            })?;
-        }
-        Ok(())
+        self.node.advance_session(&ids, &self.options).await
     }
 }
 
 impl Drop for Active {
     fn drop(&mut self) {
-        let phase = std::mem::replace(&mut self.phase, Phase::Done);
-        if !matches!(phase, Phase::Done) && Handle::try_current().is_ok() {
-            spawn(self.node.clone().unlock(self.leases.lock().branches.clone(), phase));
-        }
+        let branches = std::mem::take(&mut self.leases.lock().branches);
+        self.node.abandon(branches, std::mem::replace(&mut self.phase, Phase::Done));
     }
 }
 
@@ -428,6 +443,14 @@ impl OpenTransaction for Coordinator {
     }
 }
 
+/// Returns the options for the steps of a call. Each step must know its own outcome, so none is deferred to a pipeline.
+pub(super) fn step_options(options: &CallOptions) -> Result<CallOptions> {
+    let mut options = options.clone();
+    options.command = None;
+    options.pending.take().map_or(Ok(()), |pending| pending.forward())?;
+    Ok(options)
+}
+
 /// Converts the error of a step before the decision. Whatever that step has done, the transaction has changed nothing.
 pub(super) fn not_applied(error: DbaError) -> DbaError {
     match error.outcome() {
@@ -436,6 +459,10 @@ pub(super) fn not_applied(error: DbaError) -> DbaError {
     }
 }
 
-fn busy() -> DbaError {
+fn no_ring() -> DbaError {
+    retryable("this node has no ring yet")
+}
+
+pub(super) fn busy() -> DbaError {
     retryable("too many transactions are waiting for locks")
 }

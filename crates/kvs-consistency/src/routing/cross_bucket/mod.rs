@@ -12,12 +12,15 @@
 //! A branch with an old intent asks home. Once home has lost its lease, no decision means abort. The crate `kvs-model` has a model of
 //! this protocol.
 //!
-//! A client never coordinates. It sends its steps to a node (`clients.rs`).
+//! A client never coordinates. It sends its steps to a node (`clients.rs`). A front end that knows all steps in advance takes a
+//! shorter way (`home_last.rs`).
 
 mod clients;
 mod coordinator;
+mod home_last;
 mod recovery;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -27,16 +30,19 @@ use kvs_core::env::{Background, Env, uncancelled};
 use kvs_core::internal::two_phase::BranchId;
 use kvs_core::{CallOptions, DbaError, EntityStore, Result, Value};
 use kvs_sharding::{Call, Config, Handled, Handler};
+use parking_lot::RwLock;
 use tokio::sync::Semaphore;
 
 use super::entities::Entities;
 use super::region::{EntityRegion, Reply, failure_reply, unwrap_message};
 use super::session;
 use crate::protocol::branch::{BYTES_MAX, Request, Step};
+use crate::protocol::transaction::{names_of, unchanged_of};
 use crate::registry::Failure;
 use crate::reply::Answer;
 use crate::transaction::{Branches, Leases};
 use clients::ClientTransaction;
+pub(crate) use home_last::{PartRunner, Parts};
 use recovery::Recovery;
 
 /// The number of a node's transactions that wait for locks at once. It is half of the calls that the region may have in flight to
@@ -50,6 +56,8 @@ pub struct CrossBucket {
     env: Env,
     branches: Branches,
     clients: Leases<ClientTransaction>,
+    /// The front ends that run parts, by name.
+    ports: RwLock<BTreeMap<String, PartRunner>>,
     waiting: Semaphore,
     recovery: Recovery,
     _task: Background,
@@ -74,6 +82,7 @@ impl CrossBucket {
             region: start_region("transactions", BranchHandler(node.clone()), limits),
             branches: Branches::new(store.clone(), env.clone()),
             clients: Leases::default(),
+            ports: RwLock::default(),
             store,
             env,
             waiting: Semaphore::new(WAITING_MAX),
@@ -97,9 +106,7 @@ impl CrossBucket {
         let (branches, options, branch) = (&self.branches, &options, |id| BranchId { log, id });
         let answer = match request {
             Request::Lock { names, unchanged, waits } => {
-                let names = names.into_iter().map(|name| name.0.into()).collect();
-                let unchanged =
-                    unchanged.into_iter().map(|(name, it)| (name.0.into(), it)).collect();
+                let (names, unchanged) = (names_of(&names), unchanged_of(&unchanged));
                 branches.lock(names, &unchanged, waits, options).await.map(Answer::value)
             }
             // No other node has the lease, so the region must not retry a step there.
@@ -117,6 +124,12 @@ impl CrossBucket {
             }
             Request::Resolve { id, branch: asking } => {
                 branches.verdict(&branch(id), asking, options).await.map(Answer::value)
+            }
+            Request::Part { part, home, time_ms, patience } => {
+                let own = branch(branches.new_id());
+                Box::pin(self.prepare_part(own, part, home, (time_ms, patience), options))
+                    .await
+                    .map(Answer::value)
             }
         };
         match answer {

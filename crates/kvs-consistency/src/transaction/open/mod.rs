@@ -178,6 +178,17 @@ impl Open {
         Ok(watched)
     }
 
+    /// Returns whether an entity that the commands see alive has expired at `time_ms`.
+    pub(super) async fn expires_by(&mut self, time_ms: u64) -> Result<bool> {
+        for name in self.scopes.keys() {
+            let header = self.rows.get(&Key::new(&**name, header::CLUSTERING)).await?;
+            if header.as_deref().and_then(header::expires_at_ms).is_some_and(|at| at <= time_ms) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Runs a command. A refused command returns `Ok` with a failure reply.
     ///
     /// # Errors

@@ -224,6 +224,15 @@ impl TwoPhase for Entities {
         Ok(Turn::new(log, None, CommandGuard { is_resolution: true, pending: None, ..guard }))
     }
 
+    fn epoch(&self, name: &[u8]) -> Option<u64> {
+        self.owner_tag(name)
+    }
+
+    fn is_sole_replica(&self, name: &[u8]) -> bool {
+        let layout = self.driver.layouts.current();
+        layout.is_some_and(|it| it.replicas(it.bucket_of(name)) == [self.driver.id])
+    }
+
     fn unresolved(&self) -> Vec<Unresolved> {
         let driver = &self.driver;
         let tracked = driver.unresolved.lock_if_set().filter(|_| driver.enforces_intents());

@@ -1,0 +1,157 @@
+//! Transactions that send each bucket its steps, and lock home last.
+
+use std::collections::BTreeSet;
+
+use async_trait::async_trait;
+use futures_util::future::{join, join_all};
+use kvs_consistency::internal::{KeyUse, Split, StepRunner, serve_steps};
+use kvs_consistency::{Executor, LockSet, Transaction};
+use kvs_core::codec::Bytes;
+use kvs_core::entity::expiry::Expiry;
+use kvs_core::entity::idempotency::IdempotentRequest;
+use kvs_core::{IdempotencyKey, Outcome, Result, Value};
+
+use super::cross_bucket::{balances, resolved};
+use super::*;
+
+/// Increments each of the encoded names.
+struct Increments;
+
+#[async_trait]
+impl StepRunner for Increments {
+    async fn run(&self, names: &[u8], step: &Transaction, _: &LockSet) -> Option<Vec<Bytes>> {
+        let mut sums = Vec::new();
+        for name in Vec::<String>::from_bytes(names).unwrap() {
+            sums.push(Bytes(
+                step.register::<i64>(name).increment(1).await.ok()?.to_bytes().unwrap(),
+            ));
+        }
+        Some(sums)
+    }
+}
+
+/// Starts three nodes, and returns a name of each.
+async fn cluster() -> (Arc<Cluster>, Vec<String>) {
+    let cluster = Cluster::seeded(3, 1).await;
+    (0..3).for_each(|n| serve_steps(cluster.entities(n), "test", Increments));
+    let names = Vec::from_iter((0..3).map(|n| cluster.owned_by(n)));
+    assert_eq!(balances(&cluster, 0, &names).await, [0; 3]);
+    (cluster, names)
+}
+
+/// Increments `names`, of which only the first is at home. Returns the sums, unless an ordinary transaction is needed.
+async fn increment(
+    entities: &Executor,
+    names: &[String],
+    once: Option<&IdempotentRequest>,
+) -> Result<Option<Vec<i64>>> {
+    let keys = names.iter().enumerate();
+    let keys =
+        keys.map(|(step, name)| KeyUse { step, name: name.as_str().into(), is_hot: step == 0 });
+    let split = Split::new(entities, keys, &[]).unwrap();
+    let encode =
+        |steps: &[usize]| Vec::from_iter(steps.iter().map(|it| names[*it].clone())).to_bytes();
+    let Some(home) = split.begin("test", &encode, once, &CallOptions::default()).await? else {
+        return Ok(None);
+    };
+    let mut sums = vec![home.transaction.register::<i64>(&*names[0]).increment(1).await.unwrap()];
+    sums.extend(home.results.values().map(|it| i64::from_bytes(it).unwrap()));
+    if let Some(request) = once {
+        home.transaction.store_reply(&home.reply_names, request, sums.to_bytes()?).await?;
+    }
+    home.transaction.commit().await.map(|()| Some(sums))
+}
+
+/// The clock is simulated, so the time counts round trips.
+#[tokio::test(start_paused = true)]
+async fn transactions_on_a_hot_key_share_their_round_trips() {
+    let (cluster, names) = cluster().await;
+    let tag = &names[1];
+    let pairs = Vec::from_iter((0..48).map(|n| [names[0].clone(), format!("{{{tag}}}{n}")]));
+    let (entities, started) = (cluster.entities(0), Instant::now());
+    let sums = join_all(pairs.iter().map(|pair| increment(entities, pair, None))).await;
+    let sums = BTreeSet::from_iter(sums.into_iter().map(|it| it.unwrap().unwrap()));
+    assert_eq!(sums, BTreeSet::from_iter((1..=48).map(|sum| vec![sum, 1])));
+    assert!(started.elapsed() < Duration::from_millis(24), "{:?}", started.elapsed());
+    resolved(&cluster, 3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_is_whole_or_absent_after_any_kill() {
+    let mut seen = BTreeSet::new();
+    for (victim, ms) in (0..3).flat_map(|victim| (0..10).map(move |ms| (victim, ms))) {
+        let (cluster, names) = cluster().await;
+        let kill = async {
+            sleep(Duration::from_millis(ms)).await;
+            cluster.kill(victim);
+        };
+        let outcome = join(increment(cluster.entities(0), &names, None), kill).await.0;
+        sleep(Duration::from_secs(5)).await;
+        let found = balances(&cluster, (victim + 1) % 3, &names).await;
+        let is_right = match &outcome {
+            Ok(Some(_)) => found == [1; 3],
+            Err(error) if error.outcome() == Outcome::Unknown => found == [0; 3] || found == [1; 3],
+            _ => found == [0; 3],
+        };
+        assert!(is_right, "node {victim} after {ms} ms: {outcome:?}, {found:?}");
+        seen.insert(found);
+    }
+    assert_eq!(seen.len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn transactions_that_lock_in_opposite_orders_both_end() {
+    let (cluster, names) = cluster().await;
+    let (pair, reversed) = (&names[..2], &[names[1].clone(), names[0].clone()]);
+    let (first, second) = join(
+        increment(cluster.entities(0), pair, None),
+        increment(cluster.entities(1), reversed, None),
+    )
+    .await;
+    let committed = [first, second].into_iter().filter_map(Result::unwrap).count();
+    assert_eq!(balances(&cluster, 2, pair).await, [i64::try_from(committed).unwrap(); 2]);
+    resolved(&cluster, 3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_step_or_a_distant_home_changes_nothing() {
+    let (cluster, names) = cluster().await;
+    assert_eq!(increment(cluster.entities(1), &names, None).await.unwrap(), None);
+    cluster.entities(0).feed::<u64>(&*names[2]).add(&1).await.unwrap();
+    assert_eq!(increment(cluster.entities(0), &names, None).await.unwrap(), None);
+    let read = tokio::time::timeout(Duration::from_millis(100), balances(&cluster, 1, &names[..2]));
+    assert_eq!(read.await.unwrap(), [0; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_that_expires_before_its_lock_is_free_stays_expired() {
+    let (cluster, names) = cluster().await;
+    let (entities, options) = (cluster.entities(0), CallOptions::default());
+    let expiry = Expiry::After(Duration::from_secs(1));
+    let always = kvs_collections::register::Condition::Always;
+    entities.register::<i64>(&*names[0]).set_until(&7, always, expiry).await.unwrap();
+    let other = entities.transaction([&*names[0]], &options).await.unwrap();
+    let reading = async {
+        sleep(Duration::from_millis(50)).await;
+        cluster.clock.advance(Duration::from_secs(2));
+        assert_eq!(other.register::<i64>(&*names[0]).get().await.unwrap(), None);
+        other.commit().await.unwrap();
+    };
+    assert_eq!(join(increment(entities, &names, None), reading).await.0.unwrap().unwrap(), [1; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_finds_the_reply_wherever_home_is() {
+    let (cluster, mut names) = cluster().await;
+    let all = BTreeSet::from_iter(names.iter().map(|name| name.as_bytes().to_vec()));
+    for (node, sum) in (0..3).zip(1..) {
+        let (entities, request) =
+            (cluster.entities(node), IdempotencyKey::new(node.to_string()).unwrap().request(b""));
+        assert_eq!(entities.stored_reply(&all, &request).await.unwrap(), None);
+        assert_eq!(increment(entities, &names, Some(&request)).await.unwrap().unwrap(), [sum; 3]);
+        assert_eq!(increment(entities, &names, Some(&request)).await.unwrap(), None);
+        let reply = entities.stored_reply(&all, &request).await.unwrap().unwrap();
+        assert_eq!(Vec::<i64>::from_bytes(&reply).unwrap(), [sum; 3]);
+        names.rotate_left(1);
+    }
+}
