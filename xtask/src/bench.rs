@@ -39,6 +39,8 @@ pub(crate) enum Suite {
     Live,
     /// A hot key, replacing and merging large rankings, and thousands of closings.
     MatchDay,
+    /// Transactions across buckets, compared with the same work in one bucket and with an earlier release.
+    Transactions,
     /// Rebalancing to a third node, compared with copying the same rows into raw RocksDB.
     Move,
     /// The cost of a continuous backup and of encryption, the speed of a replay, and moving to a standby.
@@ -54,7 +56,7 @@ pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     let metadata = Metadata::load()?;
     let bench = metadata.program(Profile::Dist, "kvs-bench");
     // A binary that is too old refuses these arguments.
-    let probe = ["shipping", "--only", "day"];
+    let probe = ["transactions"];
     // The benchmark links the store, so every change to the store would otherwise rebuild it.
     let is_reused = !values(args, "--kvs").is_empty()
         && sh::ask(Command::new(&bench).args(probe).arg("--help")).is_some();
@@ -80,7 +82,9 @@ pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
         let baseline = releases::build(&metadata, BASELINE, Profile::Dist, &TARGETS)?;
         command.arg("--baseline").arg(baseline).args(["--baseline-profile", Profile::Dist.name()]);
     }
-    if let Some(commit) = baseline_release(args).filter(|_| suite == Suite::Shipping) {
+    if matches!(suite, Suite::Shipping | Suite::Transactions)
+        && let Some(commit) = baseline_release(args)
+    {
         setup::ready(&metadata, setup::Build::Own)?;
         // The last `--baseline` counts.
         command.arg("--baseline").arg(releases::build(&metadata, commit, Profile::Dist, &TARGETS)?);

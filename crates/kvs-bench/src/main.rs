@@ -13,6 +13,7 @@
 //! | `boards` | the rows of `peers` with scores and ranks, leagues, and live readers | Kvrocks, Valkey, and a board without cohorts or readers |
 //! | `live` | server-sent events, timelines and retention | Redis `PUBLISH`, and other commands |
 //! | `match-day` | a hot key, large rankings and closings, on three nodes | Valkey, and the same ring without the load |
+//! | `transactions` | transactions across buckets, on three nodes | the same work in one bucket, and an earlier release |
 //! | `move` | rebalancing to a third node | a raw copy of the same rows |
 //! | `shipping` | a continuous backup, its replay, a standby, and encryption | the same ring without them, and an earlier release |
 //! | `search` | full-text indexes | plain tantivy |
@@ -61,6 +62,8 @@ enum Command {
     Live(cluster::live::Settings),
     /// A hot key, replacing and merging large rankings, and thousands of closings.
     MatchDay(cluster::match_day::Settings),
+    /// Transactions across buckets, compared with the same work in one bucket and with an earlier release.
+    Transactions(cluster::transactions::Settings),
     /// Rebalancing to a third node, compared with a copy into raw RocksDB.
     Move(cluster::rebalance::Settings),
     /// The cost of a continuous backup and of encryption, the speed of a replay, and moving to a standby.
@@ -90,6 +93,7 @@ fn main() -> ExitCode {
         Command::Boards(settings) => cluster::boards::run(&settings),
         Command::Live(settings) => cluster::live::run(&settings),
         Command::MatchDay(settings) => cluster::match_day::run(&settings),
+        Command::Transactions(settings) => cluster::transactions::run(&settings),
         Command::Move(settings) => cluster::rebalance::run(&settings),
         Command::Shipping(settings) => cluster::shipping::run(&settings),
         Command::Search(settings) => search::run(&settings),
@@ -129,8 +133,10 @@ mod tests {
     }
 
     #[test]
-    fn xtask_can_replace_the_baseline_of_shipping() {
-        let line = "kvs-bench shipping --only put --baseline 7b23f22 --baseline kvs";
-        assert_eq!(Cli::try_parse_from(line.split(' ')).err().map(|it| it.to_string()), None);
+    fn xtask_can_replace_the_baseline() {
+        for suite in ["shipping", "transactions"] {
+            let line = ["kvs-bench", suite, "--baseline", "7b23f22", "--baseline", "kvs"];
+            assert_eq!(Cli::try_parse_from(line).err().map(|it| it.to_string()), None, "{suite}");
+        }
     }
 }

@@ -22,6 +22,7 @@ pub(crate) mod match_day;
 mod memory_budget;
 mod metrics;
 mod node;
+mod owners;
 mod peers;
 mod pipeline;
 mod process;
@@ -33,6 +34,7 @@ mod scrub;
 pub(crate) mod server;
 pub(crate) mod shipping;
 mod slices;
+pub(crate) mod transactions;
 mod wakeup;
 
 use std::time::Duration;

@@ -56,6 +56,7 @@ pub(super) struct Load<'a> {
     /// |---|---|
     /// | `{key}` | the next key |
     /// | `{number}` | a random number below `scores` |
+    /// | `{other}` | over HTTP, the key whose numeric part is that number |
     /// | `{value}` | a constant value |
     /// | `{random}` | a random value |
     pub(super) request: &'a str,
@@ -129,6 +130,26 @@ impl<'a> Load<'a> {
         Ok(Sent { speed, reply_bytes: reply_bytes.into_iter().sum(), latencies })
     }
 
+    /// Like [`send`](Self::send), with the requests from number `first` on, for about `time`.
+    pub(super) async fn send_for(
+        self,
+        first: u64,
+        time: Duration,
+        key: impl Fn(u64) -> u64,
+    ) -> Result<Speed> {
+        let (start, mut speed, in_flight) =
+            (now(), Speed::default(), (self.clients * self.depth) as u64);
+        let mut count = in_flight;
+        while start.elapsed() < time {
+            let next = first + speed.operations();
+            speed.join(self.send(next..next + count, &key).await?.speed);
+            let left = time.saturating_sub(start.elapsed()).min(time / 3);
+            count =
+                ((speed.per_second() * left.as_secs_f64()) as u64 + 1).next_multiple_of(in_flight);
+        }
+        Ok(speed)
+    }
+
     /// Returns the key with this numeric part.
     pub(super) fn key(self, number: u64) -> String {
         let digits = self.key_bytes - PREFIX.len();
@@ -151,6 +172,7 @@ impl<'a> Load<'a> {
         let call = self
             .request
             .replace("{key}", &self.key(key))
+            .replace("{other}", &self.key(self.number(n)))
             .replace("{number}", &self.number(n).to_string())
             .replace("{value}", &".".repeat(self.value_bytes));
         let id = (u128::from(mix(n)) << 64) | u128::from(mix(!n));

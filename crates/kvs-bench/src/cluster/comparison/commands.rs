@@ -2,12 +2,12 @@
 
 use super::columns::{Column, Servers};
 use super::options::Options;
-use super::owners::keys_by_owner;
 use super::rows::Row;
 use super::table::{Figure, HTTP_RATIO, RATE, TRANSACTION_RATIO};
 use super::workloads::{SCRIPT, SHA, WARM_UP_MAX, Workload};
 use crate::Result;
 use crate::cluster::counters;
+use crate::cluster::owners::keys_by_owner;
 use crate::cluster::pipeline::{Load, Sent, mix};
 use crate::cluster::process::ContextSwitches;
 use crate::cluster::resp::connect_to;

@@ -10,7 +10,6 @@ mod columns;
 mod commands;
 mod embedded;
 mod options;
-mod owners;
 mod rows;
 mod scale;
 mod slow_disk;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use redis::cmd;
 use tokio::time::sleep;
 
-use super::{SET, Settings, rings, send_for};
+use super::{SET, Settings, rings};
 use crate::Result;
 use crate::cluster::pipeline::{Load, mix, scattered};
 use crate::cluster::resp::connect_to;
@@ -128,7 +128,7 @@ async fn run(
     let mut costs = Vec::new();
     for (load, key) in loads {
         let before = ring.cpu_seconds()?;
-        let sent = send_for(load, KEYS, settings.time(), key).await?;
+        let sent = load.send_for(KEYS, settings.time(), key).await?.operations();
         drain().await?;
         costs.push((ring.cpu_seconds()? - before) * 1e9 / sent as f64);
     }

@@ -17,10 +17,8 @@ use std::time::Duration;
 use clap::{Args, ValueEnum, value_parser};
 
 use super::node::Program;
-use super::pipeline::Load;
 use super::process;
 use crate::Result;
-use crate::measure::{Speed, now};
 use crate::report::Report;
 
 /// Segments are compressed, so a constant value would flatter them.
@@ -126,18 +124,4 @@ pub(crate) fn run(settings: &Settings) -> Result {
 
 fn millis(duration: Duration) -> f64 {
     1e3 * duration.as_secs_f64()
-}
-
-/// Sends the requests from number `first` on for about `time`, and returns how many it has sent.
-async fn send_for(load: Load<'_>, first: u64, time: Duration, key: fn(u64) -> u64) -> Result<u64> {
-    let (start, mut speed, in_flight) =
-        (now(), Speed::default(), (load.clients * load.depth) as u64);
-    let mut count = in_flight;
-    while start.elapsed() < time {
-        let next = first + speed.operations();
-        speed.join(load.send(next..next + count, key).await?.speed);
-        let left = time.saturating_sub(start.elapsed()).min(time / 3);
-        count = ((speed.per_second() * left.as_secs_f64()) as u64 + 1).next_multiple_of(in_flight);
-    }
-    Ok(speed.operations())
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use redis::cmd;
 use serde::Deserialize;
 
-use super::{LOSS_GOAL_MS, SET, Settings, millis, rings, send_for};
+use super::{LOSS_GOAL_MS, SET, Settings, millis, rings};
 use crate::Result;
 use crate::cluster::pipeline::{Load, scattered};
 use crate::cluster::process::output_and_peak;
@@ -47,7 +47,7 @@ pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result 
     rings::until_shipped(&primary).await?;
 
     let load = Load { depth: DEPTH, ..Load::new(primary.addresses(), SET) };
-    let warm_up = send_for(load, 0, settings.time() / 5, scattered).await?;
+    let warm_up = load.send_for(0, settings.time() / 5, scattered).await?.operations();
     let writes = 10 * warm_up;
     let (sent, lag_ms) = rings::with_lag(&primary, load.send(warm_up..writes, scattered)).await?;
     report.bounded("longest lag of the backup at the highest rate", "ms", LOSS_GOAL_MS, lag_ms);

@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use kvs::cluster::Hashing;
 use serde::Deserialize;
 
+use super::pipeline::Load;
+use super::resp::connect_to;
 use crate::Result;
-use crate::cluster::pipeline::Load;
-use crate::cluster::resp::connect_to;
 
 /// A node's reply to `RING.OWNED`.
 #[derive(Deserialize)]
