@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kvs_core::codec::Bytes;
+use kvs_core::entity::capability::Usage;
 use kvs_core::entity::operation::{Context, LifecycleStep};
 use kvs_core::entity::{Rows, Scope, header, lifecycle, whole};
 use kvs_core::env::Env;
@@ -10,7 +11,7 @@ use kvs_core::internal::staging;
 use kvs_core::limits::{at_most, transaction_ops_max};
 use kvs_core::{CallOptions, Dba, DbaError, EntityStore, Result, RowKind, Store};
 
-use super::{Open, exists};
+use super::{Open, exists, is_collection};
 use crate::protocol::KeyCommand;
 use crate::protocol::branch::{Exported, check_bytes};
 use crate::protocol::transaction::bytes;
@@ -75,12 +76,17 @@ impl Open {
         is_moved: bool,
         env: &Env,
     ) -> Result<Answer> {
-        let name: Arc<[u8]> = from.0.as_slice().into();
-        self.admit(store, to, &Command::Become { other: from, is_moved }).await?;
+        let (from, empty) = (Arc::<[u8]>::from(from.0), Store::memory().rows(RowKind::Entity));
         let rows = rows.into_iter().map(|(key, value)| (key.0, Some(value.0))).collect();
-        let empty = Arc::new(Store::memory().rows(RowKind::Entity));
-        let answer =
-            self.copy(Arc::new(Scope::over(name.clone(), empty, rows)), &name, to, env).await?;
+        let source = Arc::new(Scope::over(from.clone(), Arc::new(empty), rows));
+        // This is the usage of `Become`, which would look for the source in this node's store.
+        if !self.sees_open(store, to) {
+            let changes_redis_key =
+                is_collection(&source, &from).await? || is_collection(&self.scope(to)?, to).await?;
+            let usage = Usage::Command { uses_value: true, uses_key: false, changes_redis_key };
+            store.cluster().admit(to, usage, Some(&self.turn))?;
+        }
+        let answer = self.copy(source, &from, to, env).await?;
         if is_copied(&answer) {
             self.record(to, target_event(is_moved));
         }

@@ -252,12 +252,20 @@ impl Open {
         name: &[u8],
         command: &Command,
     ) -> Result<()> {
-        if store.cluster().is_open(name) {
-            self.seen_open |= database_bit(name);
+        if self.sees_open(store, name) {
             return Ok(());
         }
         let usage = Box::pin(command.usage(store, name)).await?;
         store.cluster().admit(name, usage, Some(&self.turn))
+    }
+
+    /// Returns whether the database of the entity `name` allows every command, and remembers that for the commit.
+    fn sees_open(&mut self, store: &dyn EntityStore, name: &[u8]) -> bool {
+        let is_open = store.cluster().is_open(name);
+        if is_open {
+            self.seen_open |= database_bit(name);
+        }
+        is_open
     }
 
     fn record(&mut self, name: &[u8], event: &'static str) {
