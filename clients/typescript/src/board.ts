@@ -23,8 +23,26 @@ export type BoardPage<M = string> = With<Schemas["BoardPage"], { entries: BoardE
 export type CohortEntry<M = string> = With<Schemas["CohortEntry"], { member: M }>;
 export type CohortView<M = string> = With<Schemas["CohortView"], { entries: CohortEntry<M>[] }>;
 export type Cohort<M = string> = With<Schemas["Cohort"], { entries: CohortEntry<M>[]; period: Schemas["BoardPeriod"] }>;
-/** The JSON value of an entry in a feed of closings. */
-export type Closing = { board: string; period: string; members: number; starts_ms: number; ends_ms: number };
+/** The JSON value of an entry in a feed of closings. Only a board with the rule `winners` adds the last three fields. */
+export type Closing<M = string> = {
+  board: string;
+  period: string;
+  members: number;
+  starts_ms: number;
+  ends_ms: number;
+  /** The number of this entry among those of the period, from 1. */
+  part?: number;
+  /** Whether another entry with winners of the period follows. */
+  more?: boolean;
+  /** Up to 50 winners. */
+  winners?: Winner<M>[];
+};
+/** One of the best members of a closed period. In a league, it has the rank in its cohort, and the optional fields. */
+export type Winner<M = string> = Pick<CohortEntry<M>, "rank" | "member" | "score"> & {
+  tier?: number;
+  cohort?: number;
+  movement?: CohortEntry["movement"];
+};
 
 export interface SubmitOptions extends WriteOptions {
   /** Up to 4 KiB to store with the entry, such as a display name. */
@@ -84,7 +102,7 @@ export class Board<M = string> {
     return { ...info, closings: decodeName(info.closings) };
   }
 
-  /** Changes `keep` and `limit` now, and a league's rules from its next period. Returns whether any were different. */
+  /** Changes `keep`, `limit` and `winners` now, and a league's rules from its next period. Returns whether any were different. */
   async alter(changes: Schemas["Alter"], options?: WriteOptions): Promise<boolean> {
     return (await this.#transport.call("alter_board", { path: [this.name], json: changes }, options)).altered;
   }

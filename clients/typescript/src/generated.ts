@@ -48,6 +48,11 @@ export interface components {
              * @description A league can only gain tiers.
              */
             tiers?: number | null;
+            /**
+             * Format: int32
+             * @description How many winners the next closings list. 0 lists none.
+             */
+            winners?: number | null;
         };
         /** @description Whether the rules have changed. */
         Altered: {
@@ -91,6 +96,11 @@ export interface components {
             start?: string | null;
             tiers?: number | null;
             ties?: components["schemas"]["BoardTies"] | null;
+            /**
+             * Format: int32
+             * @description How many of the best members each closing lists, or of each cohort in a league. At most 1,000.
+             */
+            winners?: number | null;
             zone?: string | null;
         };
         /** @description An entry of a board. */
@@ -197,6 +207,11 @@ export interface components {
             start?: string;
             tiers?: number;
             ties: components["schemas"]["BoardTies"];
+            /**
+             * Format: int32
+             * @description Absent unless the closings list winners.
+             */
+            winners?: number;
             zone: string;
         };
         /** @description A submission to one of many boards: `{"board": "league/7", "member": "ann", "score": 4}`. */

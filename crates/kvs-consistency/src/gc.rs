@@ -28,7 +28,7 @@ use tokio::task::yield_now;
 
 use crate::execute;
 use crate::expiry_timers;
-use crate::outbox::Courier;
+use crate::outbox::{self, Courier};
 use crate::registry::{Command, DataType, Failure};
 use crate::scheduler;
 use crate::timers;
@@ -207,7 +207,11 @@ pub(crate) async fn step(
         if kind.is_some() && data_type.is_none() {
             return false;
         }
-        if let Some(data_type) = data_type.filter(|it| it.due_ms.is_some())
+        let with_outbox = match data_type {
+            Some(data_type) => data_type.due_ms.map(|_| data_type),
+            None => outbox::type_at(store, &name).await.ok().flatten(),
+        };
+        if let Some(data_type) = with_outbox
             && courier.visit(store, &name, data_type, env).await.is_ok()
         {
             timers::repair(store, &name).await.ok();

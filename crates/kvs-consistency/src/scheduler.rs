@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use futures_util::future::{join, select};
 use futures_util::stream::{StreamExt, iter};
+use kvs_core::entity::Rows;
 use kvs_core::entity::changelog::TIMERS;
-use kvs_core::entity::{Rows, header};
 use kvs_core::env::Env;
 use kvs_core::internal::key_events::{KeyEvents, Topic};
 use kvs_core::{EntityStore, Result, Scan};
@@ -21,8 +21,7 @@ use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 
 use crate::expiry_timers::{self, Due};
-use crate::outbox::Courier;
-use crate::registry::DataType;
+use crate::outbox::{self, Courier};
 use crate::timers::{KEY_BYTES, reset};
 
 /// The pause between two checks.
@@ -247,8 +246,7 @@ impl<'a> Check<'a> {
     async fn run_outbox(&self, log: &Arc<[u8]>, key: Vec<u8>, name: Arc<[u8]>) -> Result<()> {
         let (_slot, store, mut earliest_ms) = (self.slots.acquire().await, self.store, 0);
         if store.change_logs().log_of(&name).as_ref() == Some(log)
-            && let Some(kind) = header::type_of(&*store.rows(), &name).await?
-            && let Some(data_type) = DataType::named(&kind)
+            && let Some(data_type) = outbox::type_at(store, &name).await?
             && let Err(failure) = self.courier.visit(store, &name, data_type, self.env).await
         {
             if !failure.is_refusal() {

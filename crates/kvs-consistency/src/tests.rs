@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::{LocalEntities, changelog};
 use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, EntityStore, RowKind, Scan, Store};
@@ -62,6 +63,48 @@ async fn periods_close_without_the_walk() {
     let timers =
         store.rows().scan(&changelog::name(0), &Scan::prefix([changelog::TIMERS])).await.unwrap();
     assert_eq!(timers.len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleted_and_expired_boards_deliver_without_the_walk() {
+    let (env, clock) = Env::manual(1_700_000_000_000, 1);
+    let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+    let store: Arc<dyn EntityStore> =
+        Arc::new(LocalEntities::new(rows).with_clock(env.clock.clone()));
+    let region =
+        LocalSharding::default().start(REGION, EntityHandler::new(store.clone(), env.clone()));
+    let (kvs, options) = (Executor::remote(Arc::new(region.unwrap())), CallOptions::default());
+
+    let (day, names) = (Duration::from_secs(86_400), ["expired", "deleted", "reused", "closed"]);
+    let rules = Rules::default().periods([Cycle::Daily, Cycle::Season]);
+    for name in names {
+        kvs.board::<String, i64>(name, &rules).await.unwrap();
+    }
+    let transaction = kvs.transaction(["closed"], &options).await.unwrap();
+    transaction.existing_board::<String, i64>("closed").close_season().await.unwrap();
+    transaction.remove("closed", &options).await.unwrap();
+    transaction.commit().await.unwrap();
+    let expired = kvs.existing_board::<String, i64>("expired");
+    expired.expire(Expiry::After(day), ExpiryCondition::Always).await.unwrap();
+    clock.advance(day);
+    for name in ["deleted", "reused"] {
+        kvs.remove(name, &options).await.unwrap();
+    }
+    kvs.register::<u8>("reused").set(&1).await.unwrap();
+    clock.advance(day);
+
+    let pause = async |time| {
+        sleep(time).await;
+        Ok(())
+    };
+    let _running = Background::run(run(Arc::downgrade(&store), Arc::default(), env, pause));
+    sleep(3 * PERIOD).await;
+    for name in names {
+        let closings = kvs.existing_board::<String, i64>(name).closings();
+        assert_eq!(closings.len().await.unwrap(), 1, "{name}");
+    }
+    let timers = Scan::prefix([changelog::TIMERS]);
+    assert!(store.rows().scan(&changelog::name(0), &timers).await.unwrap().is_empty());
 }
 
 /// Keeps a copy of each command that has an id.

@@ -7,17 +7,18 @@
 //! ```
 //!
 //! A timer is a row in the change log of the entity's bucket, written under the entity's lock. A command that changes the due
-//! time moves the timer in the same log entry. A timer is only a hint, and the entity's header decides. The garbage collector's
-//! walk adds the timers that older or restored data lacks.
+//! time moves the timer in the same log entry. A timer is only a hint, and the entity's header or remnant decides. The garbage
+//! collector's walk adds the timers that older or restored data lacks.
 
 use std::sync::Arc;
 
 use kvs_core::entity::changelog::TIMERS;
-use kvs_core::entity::{Begun, Rows, header};
-use kvs_core::{Batch, CallOptions, EntityStore, Result};
+use kvs_core::entity::{Begun, Rows};
+use kvs_core::internal::remnant::Remnant;
+use kvs_core::{Batch, CallOptions, EntityStore, Result, Value};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::registry::DataType;
+use crate::registry::{DataType, remnants};
 
 /// The length of a timer's key. Longer keys belong to [expiry timers](crate::expiry_timers).
 pub(crate) const KEY_BYTES: usize = 1 + size_of::<u64>() + size_of::<u128>();
@@ -29,37 +30,44 @@ pub(crate) fn key(due_ms: u64, name: &[u8]) -> Vec<u8> {
     [&[TIMERS][..], &due_ms.to_be_bytes(), &xxh3_128(name).to_be_bytes()].concat()
 }
 
-fn due_ms(header: &[u8]) -> Option<u64> {
-    DataType::ALL.iter().find_map(|data_type| data_type.due_ms?(header))
+/// Returns the first due time in the header and the remnants that `writes` store, if there is one and it may have changed.
+fn due_after(writes: &Batch) -> Option<u64> {
+    let due_times = writes.ops().iter().filter_map(|op| match op.clustering() {
+        _ if writes.keeps_due_time() => None,
+        [] => DataType::due_ms_of(op.value()?),
+        key if Remnant::is_key(key) => {
+            DataType::due_ms_of(&Remnant::from_bytes(op.value()?).ok()?.header.0)
+        }
+        _ => None,
+    });
+    due_times.min()
 }
 
-/// Returns the due time in the header that `writes` store, if there is one and it may have changed.
-pub(crate) fn due_after(writes: &Batch) -> Option<u64> {
-    if writes.keeps_due_time() {
-        return None;
-    }
-    due_ms(writes.ops().iter().find(|op| *op.clustering() == header::CLUSTERING)?.value()?)
-}
-
+/// Returns the first due time in the header and the remnants under a name.
 async fn stored_due_ms(store: &dyn EntityStore, name: &[u8]) -> Result<Option<u64>> {
-    Ok(Rows::new(store.rows(), name).header().await?.as_deref().and_then(due_ms))
+    let rows = Rows::new(store.rows(), name);
+    let remnants = Remnant::all(&rows).await?.into_iter().map(|it| it.header.0);
+    Ok(remnants.chain(rows.header().await?).filter_map(|it| DataType::due_ms_of(&it)).min())
 }
 
-/// Adds to `writes` what moves the timer of a locked entity to `due_ms`. Call it before the entity's own writes are submitted.
-pub(crate) async fn set(
+/// Completes the `writes` of a locked entity that [concern its outbox](remnants::concern_outbox), and adds what moves its timer
+/// to `log_writes`. Call it just before the submit.
+pub(crate) async fn update(
     store: &dyn EntityStore,
     name: &[u8],
-    due_ms: u64,
-    writes: &mut LogWrites,
+    writes: &mut Batch,
+    log_writes: &mut LogWrites,
 ) -> Result<()> {
-    let before = stored_due_ms(store, name).await?;
-    if before != Some(due_ms)
+    if let Some(due_ms) = due_after(writes)
         && let Some(log) = store.change_logs().log_of(name)
     {
-        let batch = replace(name, before.map(|before| key(before, name)), Some(due_ms));
-        add(writes, log, batch);
+        let header = Rows::new(store.rows(), name).header().await?;
+        let before = header.as_deref().and_then(DataType::due_ms_of);
+        if before != Some(due_ms) {
+            add(log_writes, log, replace(name, before.map(|it| key(it, name)), Some(due_ms)));
+        }
     }
-    Ok(())
+    remnants::update(store, name, writes).await
 }
 
 pub(crate) fn add(writes: &mut LogWrites, log: Arc<[u8]>, batch: Batch) {

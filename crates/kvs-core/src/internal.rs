@@ -25,6 +25,11 @@ pub mod key_events {
     pub use crate::key_events::*;
 }
 
+/// Copies of headers, which let a deleted or expired entity empty its outbox.
+pub mod remnant {
+    pub use crate::entity::remnant::*;
+}
+
 /// The stored replies that a restore or a move carries.
 pub mod replies {
     pub use crate::entity::replies::*;

@@ -1,7 +1,7 @@
 //! What only the other crates of kvs use. It may change in any release.
 
 pub use crate::board::alter::LeagueChange;
-pub use crate::board::closing::due_ms;
+pub use crate::board::closing::{due_ms, is_level_5_board};
 pub use crate::board::league::{LeagueHistory, LeagueQuery, Level4Rows, Placement, Reseating};
 pub use crate::board::replace::{ClosedEntries, NewEntries};
 pub use crate::board::reply::WithDisplaced;

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs_consistency::internal::StoredReplies;
+use kvs_consistency::internal::{StoredReplies, discard};
 use kvs_consistency::{Command, Entities, Failure};
 use kvs_core::entity::{EntityName, Place};
 use kvs_core::{CallOptions, Database, DbaError, Iterate, Key, Outcome, delete_all};
@@ -193,6 +193,10 @@ impl Kvs {
                     return Ok(());
                 }
                 let (database, name) = Database::split(&found.name);
+                if found.kind == kvs_sort::board::TYPE {
+                    discard(self.database(database).entities(), name, options).await?;
+                    return Ok(());
+                }
                 let entity = EntityName { name: name.to_vec(), kind: found.kind };
                 self.database(database).remove_with_contents(entity, options).await
             });

@@ -744,6 +744,10 @@ class Alter(TypedDict):
     """
     A league can only gain tiers.
     """
+    winners: NotRequired[int | None]
+    """
+    How many winners the next closings list. 0 lists none.
+    """
 
 
 class BoardColumn(TypedDict):
@@ -786,6 +790,10 @@ class BoardDeclaration(TypedDict):
     """
     tiers: NotRequired[int | None]
     ties: NotRequired[BoardTies | None]
+    winners: NotRequired[int | None]
+    """
+    How many of the best members each closing lists, or of each cohort in a league. At most 1,000.
+    """
     zone: NotRequired[str | None]
 
 
@@ -856,6 +864,10 @@ class BoardRules(TypedDict):
     """
     tiers: NotRequired[int]
     ties: BoardTies
+    winners: NotRequired[int]
+    """
+    Absent unless the closings list winners.
+    """
     zone: str
 
 

@@ -14,6 +14,7 @@ use kvs_core::{Batch, DbaError, Op, Outcome, Result, Value};
 
 use super::key::not_deletable;
 use crate::protocol::BuildCommand;
+use crate::registry::remnants::keep_outbox;
 use crate::registry::{Command, DataType, Failure};
 use crate::reply::Answer;
 
@@ -182,6 +183,9 @@ impl Step<'_> {
 
     async fn swap(&self, build: Staged, expiry: Option<Expiry>) -> Result<(), Failure> {
         self.live_rows().await?;
+        if let Some(old) = self.rows.header().await? {
+            keep_outbox(&self.rows, &old, &*self.context.env.clock).await?;
+        }
         let Some(Bytes(mut new)) = build.header.clone() else {
             return Ok(lifecycle::delete(&self.rows).await?);
         };

@@ -7,6 +7,7 @@ use kvs_core::entity::header::{self, LOADING};
 use kvs_core::entity::lifecycle::{self, MARKER};
 use kvs_core::entity::operation::Context;
 use kvs_core::entity::{Rows, changelog};
+use kvs_core::internal::remnant::Remnant;
 use kvs_core::internal::staging::Staged;
 use kvs_core::internal::{staging, two_phase};
 use kvs_core::limits::{PAGE_BYTES_MAX, PAGE_ROWS_MAX};
@@ -54,7 +55,8 @@ impl WholeCommand {
             }
         };
         if may_put {
-            let batch = new.into_iter();
+            // The sender's right to write a remnant's feed is unknown. A header that needs a copy gets a new one.
+            let batch = new.into_iter().filter(|(key, _)| !Remnant::is_key(&key.0));
             let batch = batch.fold(Batch::new(), |batch, (key, value)| batch.put(key.0, value.0));
             rows.write(name, batch).await?;
             let kind = header::type_of(&*rows, name).await?;

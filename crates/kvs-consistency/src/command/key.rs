@@ -7,18 +7,21 @@ use kvs_core::entity::{Rows, idempotency, lifecycle, typed};
 use kvs_core::{Batch, DbaError, Result};
 
 use crate::protocol::key::{FoundReply, KeyCommand};
+use crate::registry::remnants::keep_outbox;
 use crate::registry::{DataType, check_header};
 use crate::reply::Answer;
 
 impl KeyCommand {
     pub(crate) async fn apply(self, context: Context<'_>) -> Result<Answer> {
-        let (now_ms, rows) = (context.env.clock.now_ms(), context.into_rows());
+        let clock = &*context.env.clock;
+        let (now_ms, rows) = (clock.now_ms(), context.into_rows());
         let stored = rows.header().await?;
         let stored = stored.as_deref();
         let expires_at_ms = stored.and_then(header::expires_at_ms);
         Ok(match self {
             Self::Delete => {
                 if let Some(header) = stored {
+                    keep_outbox(&rows, header, clock).await?;
                     delete(&rows, header).await?;
                 }
                 Answer::value(stored.is_some())
@@ -33,6 +36,11 @@ impl KeyCommand {
                     }
                     return Err(wrong_type(rows.name(), found, "a type that can expire"));
                 };
+                let end_ms = expiry.end_ms(expires_at_ms, || now_ms);
+                if end_ms.is_some_and(|it| it <= now_ms) && condition.is_met(expires_at_ms, end_ms)
+                {
+                    keep_outbox(&rows, header, clock).await?;
+                }
                 Answer::value(
                     lifecycle::expire(&rows, header, layout, expiry, condition, now_ms).await?,
                 )

@@ -21,6 +21,10 @@ impl Command {
         let is_write = !command.is_query();
         let (uses_value, changes_redis_key) = match command {
             _ if command.is_invisible() => (false, false),
+            // A move leaves the outbox of a deleted or expired entity behind.
+            _ if command.is_outbox() && header::type_of(&*store.rows(), name).await?.is_none() => {
+                (false, false)
+            }
             Self::Key(KeyCommand::Overwrite { .. }) => (true, true),
             Self::Key(KeyCommand::Expire { .. }) | Self::Build(BuildCommand::Swap { .. }) => {
                 (true, is_redis_key(store, name).await?)

@@ -21,7 +21,7 @@ use crate::changelog;
 use crate::events::{Recorder, publish_after};
 use crate::expiry_timers;
 use crate::protocol::{BuildCommand, ReplyCommand};
-use crate::registry::{Command, Failure};
+use crate::registry::{Command, Failure, remnants};
 use crate::reply::{Answer, StoredReply, digest};
 use crate::timers;
 use crate::transaction::{self, record_build};
@@ -271,9 +271,9 @@ async fn with_rows(
         true => changelog::writes_for(store, &BTreeSet::from([name.clone()]), env).await?,
         false => Vec::new(),
     };
-    let writes = if is_invisible { scope.take().invisible() } else { scope.take() };
-    if let Some(due_ms) = timers::due_after(&writes) {
-        Box::pin(timers::set(store, name, due_ms, &mut log_writes)).await?;
+    let mut writes = if is_invisible { scope.take().invisible() } else { scope.take() };
+    if remnants::concern_outbox(&writes) {
+        Box::pin(timers::update(store, name, &mut writes, &mut log_writes)).await?;
     }
     if expiry_timers::are_kept(store) {
         Box::pin(expiry_timers::update(

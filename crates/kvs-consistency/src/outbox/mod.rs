@@ -1,16 +1,19 @@
 //! Delivers the entries in entities' [outboxes](kvs_core::entity::outbox) to their feeds.
 //!
 //! A move of database 0 pulls the keys that a request names, but no request names such a feed. So the courier reads the
-//! phase of the move itself, and delivers nothing until both the entity and its feed have moved.
+//! phase of the move itself, and delivers nothing until both the entity and its feed have moved. A deleted entity
+//! doesn't move, so its entries follow their feed.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::codec::{Bytes, Raw};
-use kvs_core::entity::Scope;
+use kvs_core::entity::capability::Usage;
 use kvs_core::entity::operation::LifecycleStep;
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
+use kvs_core::entity::{Rows, Scope};
 use kvs_core::env::Env;
+use kvs_core::internal::remnant::Remnant;
 use kvs_core::internal::simulated::Safeguard;
 use kvs_core::{CallOptions, CommandId, Database, DbaError, EntityStore, Outcome};
 use tokio::task::yield_now;
@@ -50,6 +53,38 @@ impl Sender for LocalSender<'_> {
     }
 }
 
+/// The sender for an entity that a move of database 0 has left behind. All other names are in the move's target.
+struct AfterMove<'a> {
+    sender: &'a dyn Sender,
+    entity: &'a [u8],
+    target: Database,
+}
+
+#[async_trait]
+impl Sender for AfterMove<'_> {
+    async fn send(
+        &self,
+        name: &Arc<[u8]>,
+        command: Command,
+        options: &CallOptions,
+    ) -> Result<Answer, Failure> {
+        let moved = (**name != *self.entity).then(|| Arc::from(self.target.qualify(name)));
+        self.sender.send(moved.as_ref().unwrap_or(name), command, options).await
+    }
+}
+
+/// Returns the type whose outbox a name has: that of its entity, or of one that was deleted or has expired.
+pub(crate) async fn type_at(
+    store: &dyn EntityStore,
+    name: &[u8],
+) -> kvs_core::Result<Option<&'static DataType>> {
+    let rows = Rows::new(store.rows(), name);
+    if let Some(data_type) = rows.header().await?.as_deref().and_then(DataType::with_outbox) {
+        return Ok(Some(data_type));
+    }
+    Ok(Remnant::all(&rows).await?.iter().find_map(|it| DataType::with_outbox(&it.header.0)))
+}
+
 /// Empties the outboxes that are due, and those that the garbage collector's walk finds.
 #[derive(Default)]
 pub(crate) struct Courier {
@@ -77,16 +112,26 @@ impl Courier {
         // A dry run needs neither the entity's lock nor the ownership of its bucket.
         let (dry_run, options) =
             (Arc::new(Scope::dry_run(name.clone(), store.rows())), CallOptions::default());
-        let outbox: Outbox = command.apply(dry_run, name, &options, env).await?.take()?;
-        let Some(outgoing) = &outbox.next else { return Ok(()) };
+        let outbox: Outbox = command.apply(dry_run.clone(), name, &options, env).await?.take()?;
+        if outbox.next.is_none() && dry_run.is_empty() {
+            return Ok(());
+        }
         let local = LocalSender(store, env);
         let sender: &dyn Sender = match &self.sender {
             Some(sender) => &**sender,
             None => &local,
         };
         let waits = Safeguard::ClosingsWait.is_on();
-        if waits {
+        if let Some(outgoing) = outbox.next.as_ref().filter(|_| waits) {
             check_not_moving(sender, name, &feed_of(name, outgoing)).await?;
+        }
+        let usage = Usage::Command { uses_value: true, uses_key: false, changes_redis_key: false };
+        if Database::of(name).is_zero() && store.cluster().admit(name, usage, None).is_err() {
+            let RedisSettings { database: target, phase, .. } = redis_settings(sender).await?;
+            if phase == MovePhase::Idle && !target.is_zero() {
+                let sender = AfterMove { sender, entity: name, target };
+                return deliver(&sender, name, data_type, &options, false).await.map(drop);
+            }
         }
         // A move that starts now leaves an entry in database 0 behind, so its receipt needs another check.
         let checks_moves = waits && Database::of(name).is_zero();
@@ -150,10 +195,7 @@ fn feed_of(name: &[u8], outgoing: &Outgoing) -> Arc<[u8]> {
 /// Fails if the entity `name` or its `feed` takes part in a move of database 0, and still exists there. An entry would create a
 /// second feed of that name, and a receipt would make the entity differ from its original.
 async fn check_not_moving(sender: &dyn Sender, name: &[u8], feed: &[u8]) -> Result<(), Failure> {
-    let (options, get) = (CallOptions::default(), Command::get_value());
-    let stored: Option<Bytes> =
-        sender.send(&RedisSettings::NAME.into(), get, &options).await?.take()?;
-    let settings = RedisSettings::decode(stored.map(|Bytes(bytes)| Raw(bytes)).as_ref())?;
+    let settings = redis_settings(sender).await?;
     let database = Database::of(feed);
     if settings.phase == MovePhase::Idle || !database.is_zero() && database != settings.database {
         return Ok(());
@@ -171,6 +213,13 @@ async fn check_not_moving(sender: &dyn Sender, name: &[u8], feed: &[u8]) -> Resu
         is_retryable: true,
     }
     .into())
+}
+
+async fn redis_settings(sender: &dyn Sender) -> Result<RedisSettings, Failure> {
+    let (options, get) = (CallOptions::default(), Command::get_value());
+    let stored: Option<Bytes> =
+        sender.send(&RedisSettings::NAME.into(), get, &options).await?.take()?;
+    Ok(RedisSettings::decode(stored.map(|Bytes(bytes)| Raw(bytes)).as_ref())?)
 }
 
 async fn is_in_database_0(sender: &dyn Sender, name: &[u8]) -> Result<bool, Failure> {

@@ -38,6 +38,11 @@ impl Command {
         Self::Feed(FeedCommand::Item { target: EntryRef::Key(key_of(outgoing)) })
     }
 
+    /// Returns whether the command only advances an outbox.
+    pub(crate) fn is_outbox(&self) -> bool {
+        matches!(self, Self::Board(BoardCommand::Outbox(_)))
+    }
+
     /// Returns whether the command is a write that a call sends to many boards.
     pub(crate) fn is_for_many(&self) -> bool {
         matches!(

@@ -195,7 +195,9 @@ fn board(command: &BoardCommand) -> Option<&'static str> {
         BoardCommand::CloseSeason { .. } => "d:board.close",
         BoardCommand::Rewind { .. } => "d:board.rewind",
         BoardCommand::Correct { .. } => "d:board.correct",
-        BoardCommand::Alter(_) | BoardCommand::AlterLeague(_) => "d:board.alter",
+        BoardCommand::Alter(_) | BoardCommand::AlterLeague(_) | BoardCommand::AlterWinners(_) => {
+            "d:board.alter"
+        }
         BoardCommand::SetData { .. } => "d:board.setdata",
         BoardCommand::Erase { .. } => "d:board.erase",
         BoardCommand::SetTiers { .. } => "d:board.settier",

@@ -10,6 +10,7 @@ mod board;
 mod dispatch;
 mod event_names;
 mod failure;
+pub(crate) mod remnants;
 mod replies;
 mod shareable;
 mod standby;
@@ -18,10 +19,10 @@ mod wire_error;
 
 use futures_util::future::BoxFuture;
 use kvs_core::codec::Bytes;
-use kvs_core::entity::Place;
 use kvs_core::entity::lifecycle::{RowLayout, WithGeneration};
 use kvs_core::entity::operation::{Context, LifecycleStep, Operation, Since};
 use kvs_core::entity::typed::{TypeCheck, ValueUse};
+use kvs_core::entity::{Place, header};
 
 use crate::protocol::{
     BuildCommand, KeyCommand, LeaseCommand, LedgerCommand, ReplyCommand, Several, Together,
@@ -142,7 +143,7 @@ pub fn type_names() -> impl Iterator<Item = &'static str> {
 
 /// Fails unless `header` names a type, and says where the entity's rows are. Listings, backups and garbage collection need both.
 pub fn check_header(header: &[u8]) -> kvs_core::Result<()> {
-    let layout = DataType::layout_of(&kvs_core::entity::header::kind(header)?);
+    let layout = DataType::layout_of(&header::kind(header)?);
     layout.map_or(Ok(()), |layout| (layout.live_rows)(header).map(drop))
 }
 
@@ -182,6 +183,16 @@ impl DataType {
     /// Returns the type with this name, or `None` if it isn't registered.
     pub(crate) fn named(name: &str) -> Option<&'static Self> {
         Self::ALL.iter().find(|data_type| data_type.name == name)
+    }
+
+    /// Returns the type of the entity with this header, if that type has an outbox.
+    pub(crate) fn with_outbox(header: &[u8]) -> Option<&'static Self> {
+        Self::ALL.iter().find(|it| it.due_ms.is_some() && header::is_kind(header, it.name))
+    }
+
+    /// Returns when the entity with this header has an entry in its outbox.
+    pub(crate) fn due_ms_of(header: &[u8]) -> Option<u64> {
+        Self::ALL.iter().find_map(|data_type| data_type.due_ms?(header))
     }
 
     /// Returns the row layout of the type with this name, if it is registered and has one.

@@ -12,6 +12,7 @@ use super::Names;
 use crate::changelog;
 use crate::events::Recorder;
 use crate::expiry_timers;
+use crate::registry::remnants;
 use crate::timers::{self, LogWrites};
 
 /// What a transaction writes, or one branch of it.
@@ -34,9 +35,9 @@ impl FinishedWrites {
         env: &Env,
     ) -> Result<()> {
         let mut all = changelog::writes_for(store, &self.logged, env).await?;
-        for (name, batch) in &self.batches {
-            if let Some(due_ms) = timers::due_after(batch) {
-                Box::pin(timers::set(store, name, due_ms, &mut all)).await?;
+        for (name, batch) in &mut self.batches {
+            if remnants::concern_outbox(batch) {
+                Box::pin(timers::update(store, name, batch, &mut all)).await?;
             }
             if expiry_timers::are_kept(store) {
                 let rows = Rows::new(rows.clone(), name);

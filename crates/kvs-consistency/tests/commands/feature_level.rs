@@ -70,6 +70,26 @@ async fn the_owner_refuses_a_command_of_a_higher_level() {
 }
 
 #[tokio::test]
+async fn a_board_stores_nothing_new_below_level_5() {
+    let [old, new] = at_levels([Since::Level4, Since::Level5]);
+    let (rules, options) = (Rules::default().periods([Cycle::Season]), CallOptions::default());
+    for (kvs, closings) in [(&old, 0), (&new, 1)] {
+        let board = kvs.board::<String, i64>("b", &rules).await.unwrap();
+        let declared = kvs.board::<String, i64>("c", &rules.clone().winners(1)).await;
+        for error in [board.alter(Alteration::default().winners(1)).await.err(), declared.err()] {
+            let advice = error.map(|it| it.to_string().contains("kvs ring upgrade"));
+            assert_eq!(advice, (closings == 0).then_some(true));
+        }
+        let transaction = kvs.transaction(["b"], &options).await.unwrap();
+        transaction.existing_board::<String, i64>("b").close_season().await.unwrap();
+        transaction.remove("b", &options).await.unwrap();
+        transaction.commit().await.unwrap();
+        board.publish_closings().await.unwrap();
+        assert_eq!(board.closings().len().await.unwrap(), closings);
+    }
+}
+
+#[tokio::test]
 async fn a_league_works_at_level_3_without_the_newer_calls() {
     let [old, new] = at_levels([Since::Level3, Since::Level4]);
     let rules =

@@ -115,6 +115,16 @@ pub fn state<S: Value>(header: &[u8]) -> Result<S> {
     S::from_bytes(decode(header)?.1)
 }
 
+/// Returns the generation in the header of a [collection](super::Collection).
+pub(super) fn generation(header: &[u8]) -> Result<u64> {
+    // The state is a typed value, whose first field follows two bytes of tags.
+    let fields = decode(header)?.1.get(2..).unwrap_or_default();
+    let first = postcard::take_from_bytes(fields);
+    first
+        .map(|(generation, _)| generation)
+        .map_err(|error| DbaError::decode("entity header", error))
+}
+
 /// Returns the expiry time in a header, in milliseconds since 1970 UTC.
 pub fn expires_at_ms(header: &[u8]) -> Option<u64> {
     ending::split(header).0

@@ -41,6 +41,7 @@ use std::ops::{Bound, Range};
 
 use super::expiry::{Expiry, ExpiryCondition};
 use super::header::{self, OUTLASTING};
+use super::remnant::{self, Remnant};
 use super::staging::{self, Staged};
 use super::{Rows, changelog};
 use crate::batch::{Batch, Op};
@@ -127,7 +128,11 @@ pub async fn has_marker(rows: &Rows) -> Result<bool> {
 pub async fn delete(rows: &Rows) -> Result<()> {
     let first_page = scan(MARKER.to_vec()..vec![END]).limit(DELETE_ROWS_MAX);
     let (mut batch, last) = rows.deletes(&first_page).await?;
-    if last.is_some_and(|last| is_below_collections(&last)) {
+    let is_cut_short = last.is_some_and(|last| is_below_collections(&last));
+    if batch.ops().iter().any(|op| Remnant::is_key(op.clustering())) {
+        batch = Box::pin(remnant::spare(rows, batch)).await?;
+    }
+    if is_cut_short {
         batch = batch.put(MARKER, []);
     }
     rows.write(batch.delete(header::CLUSTERING).making_room()).await
@@ -253,6 +258,8 @@ pub async fn sweep(
     let (mut batch, mut builds) = (Batch::new(), Vec::new());
     if is_marked {
         builds = Staged::all(rows).await?;
+        // The rows of a remnant are spared like those of a build.
+        builds.extend(Remnant::all(rows).await?.into_iter().map(|it| Staged::garbage(0, it.rows)));
     }
     for range in [from.clone()..live.start, from.max(live.end)..vec![END]] {
         for part in staging::without(range, &builds) {

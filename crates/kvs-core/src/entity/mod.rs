@@ -61,6 +61,7 @@ pub mod outbox;
 pub(crate) mod ranks;
 pub(crate) mod recent_builds;
 mod released;
+pub(crate) mod remnant;
 pub(crate) mod replies;
 mod rows;
 mod scope;

@@ -7,7 +7,8 @@
 //! 2. It adds the entry to the feed under the stored id.
 //! 3. It runs the command again, with a [`Receipt`].
 //!
-//! After a crash or a failover, any node repeats these steps, and the feed recognizes the id.
+//! After a crash or a failover, any node repeats these steps, and the feed recognizes the id. An entity that is deleted or expires
+//! leaves a copy of its header, until the outbox is empty.
 
 use serde::{Deserialize, Serialize};
 

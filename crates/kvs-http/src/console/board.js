@@ -24,13 +24,14 @@ function describeLeague({ columns, cohort, tiers, promote, relegate, relegate_in
 }
 
 function describeRules({ rules, open_rules, closings }) {
-  const { columns, ties, periods, zone, start, keep, limit } = rules;
+  const { columns, ties, periods, zone, start, keep, limit, winners } = rules;
   const order = columns.map(({ name, order }) => `${name} (${order === "high" ? "highest" : "lowest"} first)`).join(", then ");
   const has_calendar = periods.some((period) => !["all", "season"].includes(period));
   return [
     `Ranked by ${order}, then by ${TIES[ties]}.`,
     has_calendar && `Periods use the time zone ${zone}${start ? `, and start at ${start}` : ""}.`,
     periods.some((period) => period !== "all") && `Keeps ${count(keep, "closed period")}. Closings go to ${closings}.`,
+    winners && `They list ${count(winners, "winner")}${rules.cohort ? " of each cohort" : ""}.`,
     limit && `Keeps the best ${limit}.`,
     open_rules && `${describeLeague(open_rules)} From the next period:`,
     rules.cohort && describeLeague(rules),

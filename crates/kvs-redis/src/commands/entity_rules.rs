@@ -244,7 +244,9 @@ fn of_board(command: &BoardCommand) -> Option<&'static str> {
         BoardCommand::Correct { .. } => "BOARD.CORRECT",
         BoardCommand::SetData { .. } => "BOARD.SETDATA",
         BoardCommand::SetTiers { .. } => "BOARD.SETTIER",
-        BoardCommand::Alter(_) | BoardCommand::AlterLeague(_) => "BOARD.ALTER",
+        BoardCommand::Alter(_) | BoardCommand::AlterLeague(_) | BoardCommand::AlterWinners(_) => {
+            "BOARD.ALTER"
+        }
         BoardCommand::CloseSeason { .. } => "BOARD.CLOSE",
         BoardCommand::Rewind { .. } => "BOARD.REWIND",
         BoardCommand::Remove { .. } => "BOARD.REMOVE",

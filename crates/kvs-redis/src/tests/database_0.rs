@@ -165,6 +165,32 @@ async fn only_commands_on_unnamed_keys_wait_for_the_move() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_closing_of_a_deleted_board_follows_its_feed() {
+    let ring = Ring::start::<1>().await;
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    // A key of another type keeps the closing in the outbox.
+    raw.prepare("SET prizes x").await;
+    raw.prepare("BOARD.DECLARE cup COLUMNS points PERIODS season CLOSINGS prizes").await;
+    raw.prepare("MULTI; BOARD.CLOSE cup 1; DEL cup; EXEC").await;
+    move_keys(&ring.ports[0]).await;
+    raw.prepare("DEL prizes").await;
+    eventually(async || raw.run("FEED.LEN prizes").await == ":1\r\n").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flush_deletes_undelivered_closings() {
+    let ring = Ring::start::<1>().await;
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    raw.prepare("SELECT 1; SET cup/closings x; BOARD.DECLARE cup COLUMNS points PERIODS season")
+        .await;
+    raw.prepare("MULTI; BOARD.CLOSE cup 1; EXEC; FLUSHDB").await;
+    // With a key of another type in the feed's place, delivering a closing would fail.
+    raw.prepare("DEL cup/closings; SET cup/closings x").await;
+    let kvs = ring.nodes[0].database(Database::new(1).unwrap());
+    kvs.existing_board::<String, i64>("cup").publish_closings().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn closings_during_the_move_follow_the_earlier_ones() {
     // In database 0, a pipeline keeps no order between keys.
     async fn in_order(raw: &mut Raw, requests: &str) -> String {

@@ -1,7 +1,7 @@
-//! Changes `keep`, `limit` and the league of a live board.
+//! Changes `keep`, `limit`, `winners` and the league of a live board.
 
 use kvs_core::entity::operation::OperationError;
-use kvs_core::{Batch, Order, Result};
+use kvs_core::{Batch, Order, Result, Value};
 use serde::{Deserialize, Serialize};
 
 use super::league::{LeagueRules, NoLeague};
@@ -12,8 +12,10 @@ use crate::Cleaned;
 
 /// The number of earlier values of a rule that a declaration may name: the original one, and the latest others.
 const EARLIER_MAX: usize = 8;
+/// The key suffix of the row with the earlier values of `winners`.
+const EARLIER_WINNERS: u8 = 0x13;
 
-/// New values for a board's `keep`, `limit` and league. Changes to the league start with its next period, and need feature level 4.
+/// New values for a board's `keep`, `limit`, `winners` and league. Changes to the league start with its next period, and need feature level 4.
 ///
 /// ```
 /// let a_year_of_everyone = kvs_sort::board::Alteration::default().keep(52).limit(None);
@@ -30,6 +32,9 @@ pub struct Alteration {
     #[doc(hidden)]
     #[serde(skip)]
     pub league: LeagueChange,
+    /// The new number of winners, if it changes.
+    #[serde(skip)]
+    pub winners: Option<u32>,
 }
 
 /// The rules of a league that an [`Alteration`] changes.
@@ -82,6 +87,12 @@ impl Alteration {
         Self { limit: Some(limit), ..self }
     }
 
+    /// Changes how many [winners](Rules::winners) the next closings list. Needs feature level 5.
+    #[must_use]
+    pub fn winners(self, winners: u32) -> Self {
+        Self { winners: Some(winners), ..self }
+    }
+
     /// Changes the number of seats in a cohort.
     #[must_use]
     pub fn cohort(mut self, seats: u32) -> Self {
@@ -127,7 +138,11 @@ impl Alteration {
 
 impl Board<'_> {
     /// Returns whether the board has or had these rules, so that an alteration doesn't break programs that declare it at their start.
-    pub(super) fn accepts(&self, mut rules: Rules) -> bool {
+    pub(super) async fn accepts(&self, mut rules: Rules) -> Result<bool> {
+        let (declared, winners) = (rules.winner_count(), self.rules().winner_count());
+        if declared != winners && self.earlier_winners().await?.contains(&declared) {
+            rules = rules.winners(winners);
+        }
         if self.extension().earlier_limits.contains(&(rules.keep, rules.limit)) {
             (rules.keep, rules.limit) = (self.rules().keep, self.rules().limit);
         }
@@ -136,15 +151,20 @@ impl Board<'_> {
         {
             rules = latest.apply_to(rules);
         }
-        rules == *self.rules()
+        Ok(rules == *self.rules())
+    }
+
+    async fn earlier_winners(&self) -> Result<Vec<u32>> {
+        let row = self.rows.get(self.header.key(&[EARLIER_WINNERS])).await?;
+        Ok(row.as_deref().map(Value::from_bytes).transpose()?.unwrap_or_default())
     }
 
     /// Changes the rules, and returns whether they differ. A lower limit leaves work for [`trim`](Self::trim).
     pub(super) async fn alter(
         &mut self,
-        Alteration { keep, limit, league }: Alteration,
+        Alteration { keep, limit, league, winners }: Alteration,
     ) -> Result<bool, OperationError> {
-        let mut rules = self.rules().clone();
+        let mut rules = winners.into_iter().fold(self.rules().clone(), Rules::winners);
         let before = (rules.keep, rules.limit);
         (rules.keep, rules.limit) = (keep.unwrap_or(rules.keep), limit.unwrap_or(rules.limit));
         if !league.is_empty() {
@@ -160,9 +180,15 @@ impl Board<'_> {
         if before != (rules.keep, rules.limit) {
             remember(&mut self.extension_mut().earlier_limits, before);
         }
+        let mut batch = Batch::new().making_room();
+        if rules.winner_count() != self.rules().winner_count() {
+            let mut earlier = self.earlier_winners().await?;
+            remember(&mut earlier, self.rules().winner_count());
+            batch = batch.put(self.header.key(&[EARLIER_WINNERS]), earlier.to_bytes()?);
+        }
         self.end_era(&rules)?;
         self.header.state.rules = rules;
-        self.commit(Batch::new().making_room()).await?;
+        self.commit(batch).await?;
         Ok(true)
     }
 

@@ -9,12 +9,13 @@ use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
     Access, Context, LifecycleStep, Operation, OperationError, Output, Since,
 };
-use kvs_core::entity::outbox::{Outbox, Receipt};
+use kvs_core::entity::outbox::Receipt;
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::limits::at_most;
 use serde::{Deserialize, Serialize};
 
 use super::alter::LeagueChange;
+use super::closing;
 use super::league::{Cohorts, LeagueHistory, LeagueQuery, Reseating};
 use super::read::Reader;
 use super::replace::{ClosedEntries, NewEntries};
@@ -241,7 +242,7 @@ pub enum BoardCommand {
         submissions: Vec<Submission<OrderedBytes>>,
     },
     /// Changes `keep` and `limit`. Returns whether they differ (a plain `bool`).
-    /// The alteration must not change the league, because this command's encoding omits those changes.
+    /// The alteration must not change the league or the winners, because this command's encoding omits those changes.
     Alter(Alteration),
     /// Removes a page of the entries beyond the size limit. Returns a plain [`Cleaned`].
     Trim,
@@ -318,6 +319,8 @@ pub enum BoardCommand {
     /// Sets the tiers that members had in `period`, unless the league has newer ones. Returns a plain `()`.
     #[doc(hidden)]
     RestoreTiersIn { period: Period, tiers: Vec<(OrderedBytes, u32)> },
+    /// Like `Alter`, with the alteration's changes to the league, and its number of winners. Needs feature level 5.
+    AlterWinners(Box<(Alteration, LeagueChange, u32)>),
 }
 
 impl BoardCommand {
@@ -327,10 +330,12 @@ impl BoardCommand {
         if let Self::Declare { rules } = self {
             return Ok(Output::new(Board::declare(&rows, rules, &*env.clock).await?));
         }
+        if let Self::Outbox(receipt) = self {
+            return Ok(Output::new(Box::pin(closing::outbox(&rows, receipt, env)).await?));
+        }
         let Some(mut board) = Board::load(&rows, &*env.clock).await? else {
             return match self {
                 Self::Cleanup => Ok(Output::new(Cleaned::default())),
-                Self::Outbox(_) => Ok(Output::new(Outbox::default())),
                 _ => Err(BoardRefusal::NotDeclared.into()),
             };
         };
@@ -382,6 +387,12 @@ impl BoardCommand {
             Self::AlterLeague(change) => {
                 Output::new(board.alter(Alteration { league: change.1, ..change.0 }).await?)
             }
+            Self::AlterWinners(change) => {
+                let (alteration, league, winners) = *change;
+                Output::new(
+                    board.alter(Alteration { league, ..alteration }.winners(winners)).await?,
+                )
+            }
             Self::Alter(alteration) => Output::new(board.alter(alteration).await?),
             Self::Trim => Output::new(board.trim().await?),
             Self::SetData { period, member, data } => {
@@ -411,9 +422,10 @@ impl BoardCommand {
             {
                 return Err(board.conflict());
             }
-            Self::Declare { .. } | Self::Roll | Self::ConfirmOpen { .. } => Output::new(()),
+            Self::Declare { .. } | Self::Outbox(_) | Self::Roll | Self::ConfirmOpen { .. } => {
+                Output::new(())
+            }
             Self::Cleanup => Output::new(board.cleanup().await?),
-            Self::Outbox(receipt) => Output::new(board.outbox(receipt, env).await?),
             Self::Info { is_after_roll }
             | Self::Describe { is_after_roll }
             | Self::Read { is_after_roll, .. }
@@ -491,6 +503,8 @@ impl Operation for BoardCommand {
 
     fn since(&self) -> Since {
         match self {
+            Self::Declare { rules } if rules.winner_count() > 0 => Since::Level5,
+            Self::AlterWinners(_) => Since::Level5,
             Self::Declare { rules } if !rules.league_options().is_default() => Since::Level4,
             Self::League { query: LeagueQuery::History, .. }
             | Self::SubmitBest { .. }
@@ -522,6 +536,7 @@ impl Operation for BoardCommand {
             | Self::Rewind { .. }
             | Self::Alter(_)
             | Self::AlterLeague(_)
+            | Self::AlterWinners(_)
             | Self::RestoreHistory(_)
             | Self::League { query: LeagueQuery::History, .. }
             | Self::Trim
@@ -555,6 +570,7 @@ impl Operation for BoardCommand {
                 | Self::Roll
                 | Self::Alter(_)
                 | Self::AlterLeague(_)
+                | Self::AlterWinners(_)
         )
     }
 
@@ -571,10 +587,12 @@ impl Operation for BoardCommand {
             Self::RestoreTiers { tiers }
             | Self::RestoreTiersIn { tiers, .. }
             | Self::SetTiers { tiers } => at_most("members at once", tiers.len(), ENTRIES_MAX)?,
-            Self::Alter(alteration) if !alteration.league.is_empty() => {
+            Self::Alter(alteration)
+                if !alteration.league.is_empty() || alteration.winners.is_some() =>
+            {
                 return Err(kvs_core::DbaError::encode(
                     "the alteration",
-                    "a change to the league needs `AlterLeague`",
+                    "a change to the league needs `AlterLeague`, and one to the winners `AlterWinners`",
                 ));
             }
             Self::SetData { data, .. } => at_most(DATA_LENGTH, data.len(), DATA_BYTES_MAX)?,

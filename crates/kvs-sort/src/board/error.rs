@@ -20,7 +20,7 @@ pub enum BoardRefusal {
     },
     /// The board exists with other rules.
     #[error(
-        "the board is already declared with other rules ({rules}); delete it or use another name, or alter its keep, limit or league"
+        "the board is already declared with other rules ({rules}); delete it or use another name, or alter its keep, limit, winners or league"
     )]
     AlreadyDeclared {
         /// The stored rules.

@@ -37,7 +37,8 @@
 //! time that a majority has confirmed ends a period, and only a [rewind](BoardCommand::Rewind) reopens one.
 //!
 //! The header also records which closings have not reached the board's feed yet. They leave through the
-//! [outbox](kvs_core::entity::outbox), because the feed may have another owner.
+//! [outbox](kvs_core::entity::outbox), because the feed may have another owner. That continues after the board is deleted or
+//! has expired.
 
 pub(crate) mod alter;
 mod calendar;
@@ -62,6 +63,7 @@ mod score;
 mod standings;
 mod start;
 mod state;
+mod winners;
 mod write;
 
 pub use alter::Alteration;
@@ -78,6 +80,7 @@ pub use rules::{Column, Rules};
 pub use score::{Number, Score};
 pub use start::Start;
 pub(crate) use state::is_empty;
+pub use winners::{ClosingWithWinners, Winner};
 
 /// The type name in a board's header.
 pub const TYPE: &str = "board";
@@ -95,3 +98,5 @@ pub const ENTRIES_MAX: usize = 1_000;
 pub const UPDATES_MAX: usize = 2_000;
 /// The maximum of [`Rules::keep`](Rules#structfield.keep).
 pub const KEEP_MAX: u32 = 1_000;
+/// The maximum of [`Rules::winners`].
+pub const WINNERS_MAX: u32 = 1_000;

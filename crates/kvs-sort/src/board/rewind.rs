@@ -65,6 +65,11 @@ impl Board<'_> {
             for (_, floor) in self.extension_mut().floors.iter_mut().filter(|it| it.0 == kind) {
                 *floor = current.min(*floor);
             }
+            if series.unpublished >= current
+                && self.announcement().await?.is_some_and(|it| it.kind == kind)
+            {
+                batch = batch.delete(self.announcement_key());
+            }
             let (first, unpublished) = (series.first.min(current), series.unpublished.min(current));
             *series = Series { first, unpublished, open };
             reopened.push(open);

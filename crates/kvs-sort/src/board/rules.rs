@@ -10,7 +10,7 @@ use super::error::quoted;
 use super::extended::Extended;
 use super::{
     BoardRefusal, COLUMNS_MAX, ColumnType, Cycle, Direction, KEEP_MAX, League, LeagueOptions,
-    Number, PeriodKind, Start, Ties, calendar,
+    Number, PeriodKind, Start, Ties, WINNERS_MAX, calendar,
 };
 
 /// The longest column name, in bytes.
@@ -77,7 +77,7 @@ impl FromStr for Column {
     }
 }
 
-/// The declaration of a board. Only `keep`, `limit` and the league can be [altered](super::Alteration) afterwards.
+/// The declaration of a board. Only `keep`, `limit`, `winners` and the league can be [altered](super::Alteration) afterwards.
 ///
 /// ```
 /// use kvs_sort::board::{Column, Cycle, Rules, Ties};
@@ -109,6 +109,7 @@ pub struct Rules {
     /// `None` in place of the default.
     extension: Option<Box<Extension>>,
     pub(super) league_options: LeagueOptions,
+    winners: u32,
 }
 
 /// The rules that the first format of a board lacks.
@@ -135,6 +136,12 @@ struct Readable {
     extension: Option<Box<Extension>>,
     #[serde(default, skip_serializing_if = "LeagueOptions::is_default")]
     league_options: LeagueOptions,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    winners: u32,
+}
+
+fn is_zero(number: &u32) -> bool {
+    *number == 0
 }
 
 impl Serialize for Rules {
@@ -142,8 +149,10 @@ impl Serialize for Rules {
         if serializer.is_human_readable() {
             return Readable::serialize(self, serializer);
         }
-        let Self { columns, ties, periods, zone, keep, limit, extension, league_options } = self;
-        let extension = Extended { value: extension.as_ref(), extension: *league_options };
+        let Self { columns, ties, periods, zone, keep, limit, extension, .. } = self;
+        let LeagueOptions { relegate_inactive, promote_min } = self.league_options;
+        let options = (relegate_inactive, Extended { value: promote_min, extension: self.winners });
+        let extension = Extended { value: extension.as_ref(), extension: options };
         let tail = Extended { value: *limit, extension };
         (columns, ties, periods, zone, keep, tail).serialize(serializer)
     }
@@ -156,8 +165,10 @@ impl<'de> Deserialize<'de> for Rules {
         }
         let (columns, ties, periods, zone, keep, Extended { value: limit, extension }) =
             Deserialize::deserialize(deserializer)?;
-        let Extended { value: extension, extension: league_options } = extension;
-        Ok(Self { columns, ties, periods, zone, keep, limit, extension, league_options })
+        let Extended { value: extension, extension: (relegate_inactive, options) } = extension;
+        let Extended { value: promote_min, extension: winners } = options;
+        let league_options = LeagueOptions { relegate_inactive, promote_min };
+        Ok(Self { columns, ties, periods, zone, keep, limit, extension, league_options, winners })
     }
 }
 
@@ -180,6 +191,7 @@ impl Rules {
             limit: None,
             extension: None,
             league_options: LeagueOptions::default(),
+            winners: 0,
         }
     }
 
@@ -245,6 +257,24 @@ impl Rules {
     #[must_use]
     pub fn closings(self, feed: impl Into<String>) -> Self {
         self.extend(|it| it.closings = Some(feed.into()))
+    }
+
+    /// Lists the best `count` members of each period in [its closing](super::ClosingWithWinners), or those of each cohort in a
+    /// league. At most 1,000; the default is 0. Needs feature level 5.
+    ///
+    /// ```
+    /// use kvs_sort::board::{Cycle, Rules};
+    ///
+    /// assert_eq!(Rules::default().periods([Cycle::Weekly]).winners(3).winner_count(), 3);
+    /// ```
+    #[must_use]
+    pub fn winners(self, count: u32) -> Self {
+        Self { winners: count, ..self }
+    }
+
+    /// Returns how many [winners](Self::winners) a closing lists.
+    pub fn winner_count(&self) -> u32 {
+        self.winners
     }
 
     fn extend(self, change: impl FnOnce(&mut Extension)) -> Self {
@@ -367,6 +397,15 @@ impl Rules {
         if self.keep > KEEP_MAX {
             return Some(format!("a board keeps at most {KEEP_MAX} periods, not {}", self.keep));
         }
+        if self.winners > WINNERS_MAX {
+            return Some(format!(
+                "a board lists at most {WINNERS_MAX} winners, not {}",
+                self.winners
+            ));
+        }
+        if self.winners > 0 && !self.has_closings() {
+            return Some("winners need a period that closes".to_owned());
+        }
         if self.limit == Some(0) {
             return Some("the size limit must be at least 1".to_owned());
         }
@@ -406,6 +445,9 @@ impl fmt::Display for Rules {
             f.write_str(", relegate inactive")?;
         }
         promote_min.iter().try_for_each(|score| write!(f, ", promote min {score}"))?;
+        if self.winners > 0 {
+            write!(f, ", winners {}", self.winners)?;
+        }
         self.shared_feed().iter().try_for_each(|feed| write!(f, ", closings {feed}"))
     }
 }

@@ -159,6 +159,17 @@ impl<'a> Board<'a> {
         Ok(header.map(|header| Self { rows, header, clock, agreed_ms }))
     }
 
+    /// Decodes a board's header, as it is at the time `agreed_ms`.
+    pub(super) fn of(
+        rows: &'a Rows,
+        header: &[u8],
+        clock: &'a dyn Clock,
+        agreed_ms: u64,
+    ) -> Result<Self> {
+        let header = Collection::decode_or_new(rows.name(), Some(header), || 0)?;
+        Ok(Self { rows, header, clock, agreed_ms: agreed_ms.min(CLOCK_MS_MAX) })
+    }
+
     /// Creates the board, unless it exists with the same rules. Returns whether it is new.
     pub(super) async fn declare(
         rows: &'a Rows,
@@ -167,7 +178,7 @@ impl<'a> Board<'a> {
     ) -> Result<bool, OperationError> {
         let rules = rules.normalized()?;
         if let Some(board) = Self::load(rows, clock).await? {
-            if board.accepts(rules) {
+            if board.accepts(rules).await? {
                 return Ok(false);
             }
             return Err(BoardRefusal::AlreadyDeclared { rules: board.rules().to_string() }.into());
@@ -427,7 +438,7 @@ impl<'a> Board<'a> {
     /// Returns the index of the oldest period whose rows must stay. A calendar period stays until even the slowest clock
     /// is `keep` periods past it, so that a rewind finds it.
     pub(super) fn first_needed(&self, series: &Series) -> Result<u32> {
-        // A closing needs its period's summary row.
+        // A closing needs its period's summary row, and its winners.
         let first = self.first_retained(series).min(series.unpublished);
         let confirmed_ms = self.clock.confirmed_ms();
         if series.open.starts_ms <= confirmed_ms {

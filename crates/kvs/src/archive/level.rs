@@ -3,7 +3,7 @@
 //! The data decides, so an archive of a newer ring loads unless it uses a newer format. A ring below level 5 skips the stored replies.
 
 use kvs_core::Database;
-use kvs_sort::internal::{Level4Rows, is_level_5_table};
+use kvs_sort::internal::{Level4Rows, is_level_5_board, is_level_5_table};
 
 /// The feature level that the entities of an archive need.
 #[derive(Default)]
@@ -16,10 +16,12 @@ pub(super) struct NeededLevel {
 impl NeededLevel {
     /// Adds the next row of the entity `name`.
     pub(super) fn add(&mut self, name: &[u8], clustering: &[u8], value: &[u8]) {
-        let level = if self.leagues.includes(clustering, value) {
-            4
-        } else if clustering.is_empty() && is_level_5_table(value) {
+        let needs_level_4 = self.leagues.includes(clustering, value);
+        let level = if clustering.is_empty() && (is_level_5_table(value) || is_level_5_board(value))
+        {
             5
+        } else if needs_level_4 {
+            4
         } else {
             return;
         };
@@ -56,7 +58,10 @@ mod tests {
         let rules =
             Rules::default().periods([Cycle::Season]).league(League::new(3).tiers(3).promote(1));
         let strict = rules.clone().relegate_inactive(true);
-        for (name, rules) in [("plain", &rules), ("placed", &rules), ("strict", &strict)] {
+        let paying = strict.clone().winners(1);
+        for (name, rules) in
+            [("plain", &rules), ("placed", &rules), ("strict", &strict), ("paying", &paying)]
+        {
             kvs.board::<u64, i64>(name, rules).await.unwrap().set(&1, 1).await.unwrap();
         }
         kvs.existing_board::<u64, i64>("placed").set_tier(&1, 2).await.unwrap();
@@ -68,6 +73,7 @@ mod tests {
             ("plain", None),
             ("placed", Some(4)),
             ("strict", Some(4)),
+            ("paying", Some(5)),
             ("table", None),
             ("indexed", Some(5)),
         ] {

@@ -24,7 +24,7 @@ pub use kvs_collections::string::StringCommand;
 pub use kvs_collections::zset::ZSetCommand;
 pub use kvs_consistency::internal::{
     Build, Fence, Home, KeyUse, ReplyCache, Sorted, Sorter, Split, StepRunner, StoredReplies,
-    check_listing, checked_listing, for_job, into_waves, remaining_names, serve_steps,
+    check_listing, checked_listing, discard, for_job, into_waves, remaining_names, serve_steps,
     without_database_prefixes,
 };
 pub use kvs_consistency::{KeyCommand, MovePhase, RedisSettings, WholeCommand};

@@ -57,7 +57,7 @@ class AsyncBoard(AsyncHandle):
         return reply["created"]
 
     async def alter(self, *, idempotency_key: str | None = None, **rules: Unpack[types.Alter]) -> bool:
-        """Changes `keep` and `limit` now, and a league's rules from its next period.
+        """Changes `keep`, `limit` and `winners` now, and a league's rules from its next period.
 
         Returns whether any of them differed.
         """

@@ -18,3 +18,18 @@ fn table_commands_have_a_stable_encoding() {
         assert_eq!(command.since(), Since::Level5);
     }
 }
+
+#[test]
+fn the_winners_of_a_board_have_a_stable_encoding() {
+    let change = board::Alteration::default().keep(7);
+    let alter = BoardCommand::AlterWinners(Box::new((change, change.league, 3)));
+    let rules = board::Rules::new([]).periods([]).zone("").winners(3);
+    for (command, bytes) in [
+        (alter, &[35, 1, 7, 0, 0, 0, 0, 0, 0, 0, 3][..]),
+        (BoardCommand::Declare { rules }, &[0, 0, 0, 0, 0, 10, 2, 0, 2, 0, 0, 2, 0, 3]),
+    ] {
+        let command = Command::Board(command);
+        assert_eq!(command.to_bytes().unwrap(), [&[1, 22], bytes].concat());
+        assert_eq!(command.since(), Since::Level5);
+    }
+}

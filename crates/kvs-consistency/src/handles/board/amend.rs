@@ -142,9 +142,12 @@ where
     /// # Ok::<(), BoardError>(()) }).unwrap();
     /// ```
     pub async fn alter(&self, alteration: Alteration) -> Result<bool> {
-        let command = match alteration.league {
-            league if league.is_empty() => BoardCommand::Alter(alteration),
-            league => BoardCommand::AlterLeague(Box::new((alteration, league))),
+        let command = match (alteration.league, alteration.winners) {
+            (league, Some(winners)) => {
+                BoardCommand::AlterWinners(Box::new((alteration, league, winners)))
+            }
+            (league, None) if league.is_empty() => BoardCommand::Alter(alteration),
+            (league, None) => BoardCommand::AlterLeague(Box::new((alteration, league))),
         };
         let is_changed = self.run(command).await?;
         if alteration.limit.flatten().is_some() {

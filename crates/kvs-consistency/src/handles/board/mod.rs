@@ -217,6 +217,9 @@ where
     /// Returns the feed that gets exactly one entry for each closed period. Its name is the board's, followed by
     /// `/closings`, unless the rules [name another](Rules::closings). A handle from [`existing_board`](Executor::existing_board) doesn't
     /// know the rules; [`info`](Self::info) returns the name.
+    ///
+    /// With the rule [`winners`](Rules::winners), a period gets one entry for every 50 of them. To read those, open the feed with
+    /// the type [`ClosingWithWinners`](kvs_sort::board::ClosingWithWinners).
     pub fn closings(&self) -> Feed<Json<Closing>> {
         self.executor.feed(
             self.closings.as_deref().map_or_else(|| closings_feed(self.entity.name()), Vec::from),

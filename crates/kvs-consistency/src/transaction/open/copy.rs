@@ -15,6 +15,7 @@ use super::{Open, exists, is_collection};
 use crate::protocol::KeyCommand;
 use crate::protocol::branch::{Exported, check_bytes};
 use crate::protocol::transaction::bytes;
+use crate::registry::remnants::keep_outbox;
 use crate::registry::{Command, DataType, Failure};
 use crate::reply::Answer;
 
@@ -116,6 +117,9 @@ impl Open {
         // Log the name, whatever its type: a search index checks the type itself.
         self.logged.insert(to.clone());
         let (copy, rows) = Rows::new(target.clone(), to).with_random(env.random.clone()).buffered();
+        if let Some(replaced) = rows.header().await? {
+            keep_outbox(&rows, &replaced, &*env.clock).await?;
+        }
         match DataType::layout_of(&header::kind(&header)?) {
             Some(layout) => lifecycle::copy(&source_rows, &header, layout, &rows).await?,
             None => {

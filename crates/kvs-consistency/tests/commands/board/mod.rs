@@ -1,6 +1,7 @@
 //! Declared boards.
 
 mod amend;
+mod deletion;
 mod displaced;
 mod league_model;
 mod leagues;
@@ -10,6 +11,7 @@ mod periods;
 mod replace;
 mod rewind;
 mod rules;
+mod winners;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

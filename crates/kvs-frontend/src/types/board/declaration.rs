@@ -14,6 +14,7 @@ pub struct Declaration {
     pub keep: Option<u32>,
     pub limit: Option<u64>,
     pub closings: Option<String>,
+    pub winners: Option<u32>,
     pub league: LeagueChange,
 }
 
@@ -22,7 +23,8 @@ impl Declaration {
     pub fn into_rules(self) -> Result<Rules, &'static str> {
         let mut rules = Rules::new(self.columns)
             .ties(self.ties.unwrap_or_default())
-            .start(self.start.unwrap_or_default());
+            .start(self.start.unwrap_or_default())
+            .winners(self.winners.unwrap_or(0));
         if !self.periods.is_empty() {
             rules = rules.period_kinds(self.periods);
         }

@@ -44,6 +44,10 @@ pub struct BoardRules {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "server", schema(nullable = false))]
     pub closings: Option<String>,
+    /// Absent unless the closings list winners.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub winners: Option<u32>,
     /// The seats in a cohort. Only a league has this field and the next three.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "server", schema(nullable = false))]
@@ -202,6 +206,7 @@ fn rules(rules: board::Rules) -> BoardRules {
             .filter(|it| *it != Start::default())
             .map(|it| it.to_string()),
         closings: rules.shared_feed().map(str::to_owned),
+        winners: Some(rules.winner_count()).filter(|it| *it > 0),
         cohort: league.map(|it| it.cohort),
         tiers: league.map(|it| it.tiers),
         promote: league.map(|it| it.promote),

@@ -97,6 +97,8 @@ struct Alter {
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<u64>)]
     limit: Option<Option<u64>>,
+    /// How many winners the next closings list. 0 lists none.
+    winners: Option<u32>,
     cohort: Option<u32>,
     /// A league can only gain tiers.
     tiers: Option<u32>,
@@ -114,7 +116,7 @@ impl From<Alter> for Alteration {
         let Alter { keep, limit, cohort, tiers, promote, relegate, relegate_inactive, .. } = alter;
         let promote_min = alter.promote_min.map(|score| score.map(|it| it.0));
         let mut alteration = Self::default();
-        (alteration.keep, alteration.limit) = (keep, limit);
+        (alteration.keep, alteration.limit, alteration.winners) = (keep, limit, alter.winners);
         alteration.league =
             LeagueChange { cohort, tiers, promote, relegate, relegate_inactive, promote_min };
         alteration

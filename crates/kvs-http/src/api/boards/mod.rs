@@ -50,6 +50,8 @@ struct BoardDeclaration {
     start: Option<String>,
     /// A feed of closings that many boards may share.
     closings: Option<String>,
+    /// How many of the best members each closing lists, or of each cohort in a league. At most 1,000.
+    winners: Option<u32>,
     /// The seats in a cohort of a league.
     cohort: Option<u32>,
     tiers: Option<u32>,
@@ -82,7 +84,7 @@ impl BoardDeclaration {
             column.order = order.as_deref().map_or(Ok(column.order), parsed)?;
             Ok(column)
         });
-        let Self { zone, keep, limit, closings, .. } = self;
+        let Self { zone, keep, limit, closings, winners, .. } = self;
         let Self { cohort, tiers, promote, relegate, relegate_inactive, .. } = self;
         let promote_min = self.promote_min.map(|it| Some(it.0));
         let declaration = Declaration {
@@ -99,6 +101,7 @@ impl BoardDeclaration {
             keep,
             limit,
             closings,
+            winners,
             league: LeagueChange {
                 cohort,
                 tiers,

@@ -51,6 +51,8 @@ async fn declare(call: &mut Call, request: Request) -> CommandResult {
             rules.start = Some(options.parse()?);
         } else if options.next_is("CLOSINGS") {
             rules.closings = Some(options.parse()?);
+        } else if options.next_is("WINNERS") {
+            rules.winners = Some(small_number(&mut options)?);
         } else if options.next_is("LIMIT") {
             rules.limit = Some(number(&options.value()?)?);
         } else {
@@ -400,7 +402,7 @@ pub(crate) const COMMANDS: Group = Group {
             "Returns the number of members, optionally within a range of scores.",
             &[ReadOnly, Fast], &[key(1, &[RO])], run!(count)),
         Command::new("BOARD.DECLARE", -4,
-            "key COLUMNS columns [TIES rule] [PERIODS periods] [ZONE zone] [START start] [KEEP n] [LIMIT n] [CLOSINGS feed] [COHORT n] [TIERS n] [PROMOTE n] [RELEGATE n] [RELEGATEINACTIVE YES|NO] [PROMOTEMIN score]",
+            "key COLUMNS columns [TIES rule] [PERIODS periods] [ZONE zone] [START start] [KEEP n] [LIMIT n] [CLOSINGS feed] [WINNERS n] [COHORT n] [TIERS n] [PROMOTE n] [RELEGATE n] [RELEGATEINACTIVE YES|NO] [PROMOTEMIN score]",
             "Declares a board's columns, tie rule, periods and size limit.",
             &[Write, DenyOom, TriedOnStandby], &[key(1, &[RW, Insert])], run!(declare)),
         Command::new("BOARD.GET", -3, "key member [PERIOD period] [SHARED]", "Returns a member's rank, score and data.",

@@ -8,7 +8,7 @@
 
 use futures_util::TryStreamExt;
 use kvs::entities::{self, Bytes, Entities as _, Executor, Unchanged};
-use kvs::internal::WholeCommand;
+use kvs::internal::{WholeCommand, discard};
 use kvs::limits::{BATCH_BYTES_MAX, BATCH_OPS_MAX, TRANSACTION_OPS_MAX, at_most, check_partition};
 use kvs::{CallOptions, Database, DbaError, Files, Outcome};
 use kvs_frontend::access::check_key;
@@ -190,7 +190,7 @@ impl Transfer {
         let release_source = async {
             let source = fence.transaction(|name| name == from, &options).await?;
             if let Some(from) = &moved_from {
-                source.remove(&**from, &options).await?;
+                discard(&source, from, &options).await?;
             }
             source.commit().await
         };
@@ -247,7 +247,7 @@ impl Transfer {
             target.commit().await?;
             return Ok(true);
         }
-        source.remove(from, &options).await?;
+        discard(&source, from, &options).await?;
         target.commit().await?;
         source.commit().await.map_err(only_copied)?;
         Ok(true)

@@ -19,7 +19,7 @@ use kvs::entities::Executor;
 use kvs::env::{Background, Backoff};
 use kvs::internal::jobs::{MovePort, Mover};
 use kvs::internal::states::{self, Access, StoredSettings};
-use kvs::internal::{MovePhase, RedisSettings, StoredReplies, remaining_names};
+use kvs::internal::{MovePhase, RedisSettings, StoredReplies, discard, remaining_names};
 use kvs::limits::{PARTITION_BYTES_MAX, check_partition};
 use kvs::{Database, DbaError, Files, Outcome};
 use kvs_frontend::access::is_internal;
@@ -226,7 +226,7 @@ async fn remove_if_copied(call: &Call, key: &[u8], moved: &[u8]) -> Result<bool,
         if !source.has_same_contents(key, &entities, moved).await? {
             return Ok(false);
         }
-        source.remove(key, &options).await?;
+        discard(&source, key, &options).await?;
     }
     source.commit().await.map(|()| true)
 }

@@ -92,6 +92,11 @@ async fn flush_keys(kvs: Kvs, options: CallOptions) -> Result<(), ErrorReply> {
 }
 
 async fn remove(kvs: Kvs, entity: EntityName, options: CallOptions) -> Result<(), ErrorReply> {
+    // An undelivered closing would create its feed again.
+    if entity.kind == kvs::board::TYPE {
+        kvs::internal::discard(kvs.entities(), &entity.name, &options).await?;
+        return Ok(());
+    }
     Ok(kvs.remove_with_contents(entity, &options).await?)
 }
 

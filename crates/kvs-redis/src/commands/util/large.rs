@@ -6,7 +6,7 @@
 
 use futures_util::future::BoxFuture;
 use kvs::entities::Executor;
-use kvs::internal::{Build, Fence};
+use kvs::internal::{Build, Fence, discard};
 use kvs::{CallOptions, DbaError, Expiry};
 use kvs_transfer::rdb::RedisType;
 use tokio::sync::SemaphorePermit;
@@ -122,7 +122,7 @@ pub(crate) async fn commit(
     if let Some(Swap { build, expiry, moved_from }) = swap {
         build.swap(&transaction, expiry).await?;
         if let Some(source) = moved_from {
-            transaction.remove(source, &Default::default()).await?;
+            discard(&transaction, &source, &Default::default()).await?;
         }
     }
     Ok(transaction.commit().await?)

@@ -241,12 +241,12 @@ pub(crate) enum AmendCommand {
         /// Member name
         member: String,
     },
-    /// Change how many closed periods a board keeps, how many members, or the rules of its league
+    /// Change how many closed periods a board keeps, how many members, how many winners it announces, or the rules of its league
     ///
     /// Lowering --keep deletes the oldest periods. Lowering --limit deletes the last members of the open periods.
     /// Changes to a league start with its next period, and it can only gain tiers.
     #[command(group = ArgGroup::new("rules").required(true).multiple(true).args([
-        "keep", "limit", "cohort", "tiers", "promote", "relegate", "relegate_inactive", "promote_min",
+        "keep", "limit", "winners", "cohort", "tiers", "promote", "relegate", "relegate_inactive", "promote_min",
     ]))]
     Alter {
         /// Board name
@@ -257,6 +257,9 @@ pub(crate) enum AmendCommand {
         /// Keep only the best N members of each open period, or `none` for all
         #[arg(long, value_name = "N", value_parser = parse::limit)]
         limit: Option<Limit>,
+        /// List the best N members in the next closings, or 0 for none
+        #[arg(long, value_name = "N")]
+        winners: Option<u32>,
         #[command(flatten)]
         league: LeagueArgs,
     },
@@ -350,6 +353,9 @@ pub(crate) struct Declaration {
     /// Feed that gets an entry whenever a period closes; many boards can share one [default: NAME/closings]
     #[arg(long, value_name = "FEED")]
     pub(crate) closings: Option<String>,
+    /// List the best N members of each period in its closing, or of each cohort in a league [default: 0]
+    #[arg(long, value_name = "N")]
+    pub(crate) winners: Option<u32>,
     #[command(flatten)]
     pub(crate) league: LeagueArgs,
 }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{Cohort, CohortEntry, CohortView, Cohorts, Results, Seat};
 use crate::board::standings::Standings;
 use crate::board::state::{Series, Summary};
+use crate::board::winners::Placed;
 use crate::board::{BoardRefusal, Period, RankStyle};
 
 /// The number of tier rows in a page. Each may need the table of a cohort.
@@ -167,12 +168,28 @@ impl Cohorts<'_> {
                 data: record.map(|it| it.data).unwrap_or_default(),
             });
         }
-        Ok(Cohort {
-            tier: first.tier(),
-            number: first.number() / u64::from(self.league_in(&standings.summary).cohort.max(1))
-                + 1,
-            entries,
-        })
+        let number = self.league_in(&standings.summary).cohort_number(first);
+        Ok(Cohort { tier: first.tier(), number, entries })
+    }
+
+    /// Adds the best `count` places of the next cohort from the seat `from` on. Returns the seat after that cohort, if there was one.
+    pub(in crate::board) async fn add_winners(
+        &self,
+        period: &Summary,
+        from: Seat,
+        count: usize,
+        winners: &mut Vec<Placed>,
+    ) -> Result<Option<Seat>> {
+        let Some(first) = self.next_cohort(period, from).await?.filter(|_| count > 0) else {
+            return Ok(None);
+        };
+        let league = self.league_in(period);
+        let (tier, number) = (first.tier(), league.cohort_number(first));
+        for (place, rank) in self.table(period, first).await?.into_iter().take(count).zip(1..) {
+            let in_league = Some((tier, number, place.movement));
+            winners.push(Placed { rank, key: place.key, in_league });
+        }
+        Ok(Some(league.end_of(first)))
     }
 
     async fn tiers(&mut self, after: Option<OrderedBytes>) -> Result<Vec<(OrderedBytes, u32)>> {

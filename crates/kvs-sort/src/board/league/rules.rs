@@ -98,6 +98,11 @@ impl League {
         (Seat(seat.0 - offset), offset as usize)
     }
 
+    /// Returns the number of the cohort that `seat` is in, from 1 in each tier.
+    pub(super) fn cohort_number(self, seat: Seat) -> u64 {
+        seat.number() / u64::from(self.cohort.max(1)) + 1
+    }
+
     /// Returns the first seat after the cohort that starts at `first`.
     pub(super) fn end_of(self, first: Seat) -> Seat {
         Seat(first.0.saturating_add(self.cohort.into()))

@@ -34,9 +34,10 @@ pub(super) async fn run(command: AmendCommand, target: &Target, out: &mut Output
         AmendCommand::Erase { name, member } => {
             print_periods(&query::board(entities, name, None).erase(&member).await?, out)
         }
-        AmendCommand::Alter { name, keep, limit, league } => {
+        AmendCommand::Alter { name, keep, limit, winners, league } => {
             let mut alteration = Alteration::default();
             (alteration.keep, alteration.limit, alteration.league) = (keep, limit, league.into());
+            alteration.winners = winners;
             let board = query::board(entities, name, None).raw();
             // A user who may only write gets no warning.
             let before = board.info().await.ok().flatten();

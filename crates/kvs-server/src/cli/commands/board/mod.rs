@@ -102,13 +102,34 @@ pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output
 }
 
 async fn declare(declaration: Declaration, target: &Target, out: &mut Output) -> Result {
-    let Declaration { name, columns, ties, periods, zone, keep, limit, start, closings, league } =
-        declaration;
+    let Declaration {
+        name,
+        columns,
+        ties,
+        periods,
+        zone,
+        keep,
+        limit,
+        start,
+        closings,
+        winners,
+        league,
+    } = declaration;
     let league = league.into();
-    let rules =
-        board::Declaration { columns, ties, periods, zone, keep, limit, start, closings, league }
-            .into_rules()
-            .map_err(|problem| Failure::Usage(problem.to_owned()))?;
+    let rules = board::Declaration {
+        columns,
+        ties,
+        periods,
+        zone,
+        keep,
+        limit,
+        start,
+        closings,
+        winners,
+        league,
+    }
+    .into_rules()
+    .map_err(|problem| Failure::Usage(problem.to_owned()))?;
     let board = query::board(target.open_or_create().await?.entities(), name, None);
     out.quiet(&json!({ "created": board.raw().declare(&rules).await? }))
 }
@@ -239,7 +260,9 @@ fn print_info(info: BoardInfo, out: &mut Output) -> Result {
     let start = Some(rules.period_start())
         .filter(|it| *it != Start::default())
         .map(|it| ("start", it.to_string()));
-    let fields = fields.into_iter().chain(start).chain(league::info_fields(&info));
+    let winners =
+        Some(rules.winner_count()).filter(|it| *it > 0).map(|it| ("winners", it.to_string()));
+    let fields = fields.into_iter().chain(winners).chain(start).chain(league::info_fields(&info));
     out.columns(None, [Left, Left], fields.map(|(name, value)| [name.to_owned(), value]))?;
     out.plain("")?;
     let rows = info.periods.iter().zip(&info.revisions).map(|(period, revision)| {

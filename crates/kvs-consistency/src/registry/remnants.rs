@@ -1,0 +1,69 @@
+//! Writes the [remnants](kvs_core::internal::remnant) of entities that have an outbox.
+
+use kvs_core::codec::Bytes;
+use kvs_core::entity::operation::Since;
+use kvs_core::entity::{Rows, header};
+use kvs_core::env::Clock;
+use kvs_core::internal::remnant::Remnant;
+use kvs_core::{Batch, EntityStore, Op, Result};
+
+use super::DataType;
+
+/// Returns the remnant of the entity with this header, if it has an entry for its feed by the time `end_ms`.
+fn remnant(header: &[u8], end_ms: u64) -> Result<Option<Remnant>> {
+    let layout = DataType::with_outbox(header).and_then(|it| it.layout);
+    let is_due = DataType::due_ms_of(header).is_some_and(|due_ms| due_ms <= end_ms);
+    let Some(layout) = layout.filter(|_| is_due) else { return Ok(None) };
+    let (rows, header) = ((layout.live_rows)(header)?, Bytes(header.to_vec()));
+    Ok(Some(Remnant { header, rows, deleted_ms: None, waits_since_ms: None }))
+}
+
+/// Keeps the undelivered entries of the entity with this header. Call it before the entity is deleted or replaced.
+pub(crate) async fn keep_outbox(rows: &Rows, header: &[u8], clock: &dyn Clock) -> Result<()> {
+    if DataType::with_outbox(header).is_none() {
+        return Ok(());
+    }
+    let now_ms = clock.agreed_ms();
+    let batch = match remnant(header, now_ms) {
+        Ok(Some(it)) => Remnant { deleted_ms: Some(now_ms), ..it }.put(Batch::new())?,
+        // An entity with a malformed header can be deleted too.
+        _ => Remnant::key(header).into_iter().fold(Batch::new(), Batch::delete),
+    };
+    rows.write(batch.making_room()).await
+}
+
+/// Returns whether a command's `writes` may need an [`update`], or a new timer.
+pub(crate) fn concern_outbox(writes: &Batch) -> bool {
+    writes.ops().iter().any(|op| match op {
+        Op::Put { clustering, value } if clustering.is_empty() => {
+            (!writes.keeps_due_time() || header::expires_at_ms(value).is_some())
+                && DataType::with_outbox(value).is_some()
+        }
+        op => op.value().is_some() && Remnant::is_key(op.clustering()),
+    })
+}
+
+/// Adds to the `writes` of a locked entity what keeps the copy of its header up to date. Call it just before the submit.
+pub(crate) async fn update(store: &dyn EntityStore, name: &[u8], writes: &mut Batch) -> Result<()> {
+    let remnant_keys = |writes: &Batch| {
+        let puts = writes.ops().iter().filter(|op| op.value().is_some()).map(Op::clustering);
+        Vec::from_iter(puts.filter(|key| Remnant::is_key(key)).map(<[u8]>::to_vec))
+    };
+    // An older node would delete the rows, and leave the remnant.
+    if !store.cluster().supports(name, Since::Level5) {
+        let keys = remnant_keys(writes);
+        writes.extend(keys.into_iter().map(|clustering| Op::Delete { clustering }));
+        return Ok(());
+    }
+    let written = writes.ops().iter().rfind(|op| op.clustering().is_empty()).and_then(Op::value);
+    let Some(header) = written.filter(|it| DataType::with_outbox(it).is_some()) else {
+        return Ok(());
+    };
+    let (key, expires_at_ms) = (Remnant::key(header)?, header::expires_at_ms(header));
+    if let Some(remnant) = expires_at_ms.map(|at| remnant(header, at)).transpose()?.flatten() {
+        writes.extend(remnant.put(Batch::new())?);
+    } else if !writes.keeps_due_time() && Rows::new(store.rows(), name).row(&key).await?.is_some() {
+        writes.push(Op::Delete { clustering: key });
+    }
+    Ok(())
+}
