@@ -12,7 +12,7 @@
 //! | `redis-queues` | `BLPOP`, `BLMOVE`, `BZPOPMIN` and `XREADGROUP BLOCK` | each job is delivered once, apart from the losses that `docs/types/queues.md` allows |
 //! | `redis-expiry` | `SET … PX`, `PERSIST` and `DEL`, with keyspace notifications | no key is reported as expired after its TTL was cancelled |
 //! | `redis-limits` | `DEL` and `HSET` in transactions and scripts, some above the size limit | no `DEL` is committed alone |
-//! | `redis-closings` | `BOARD.CLOSE`, also in transactions | a board's feed has one closing for each season |
+//! | `redis-closings` | `BOARD.CLOSE`, also in transactions that delete the board | a board's feed has one closing for each season |
 //! | `redis-move` | `RPUSH`, also from scripts that don't declare the key | no acknowledged push is lost or repeated |
 
 mod client;

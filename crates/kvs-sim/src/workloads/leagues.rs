@@ -7,9 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use async_trait::async_trait;
 use futures_util::TryStreamExt;
 use kvs_consistency::Board;
+use kvs_core::codec::Json;
 use kvs_core::{IdempotencyKey, Outcome};
 use kvs_sort::board::{
-    BoardError, Correction, Cycle, KEEP_MAX, League, Mode, Movement, Period, Results, Rules,
+    BoardError, ClosingWithWinners, Correction, Cycle, KEEP_MAX, League, Mode, Movement, Period,
+    Results, Rules,
 };
 use parking_lot::Mutex;
 
@@ -25,6 +27,7 @@ const ERASABLE: usize = 3;
 const DIGITS: usize = 30;
 const SEATS: u32 = 3;
 const TIERS: u32 = 3;
+const CLOSINGS: &str = "leagues/closings";
 
 type Season = Results<usize, i64>;
 
@@ -55,10 +58,15 @@ struct Effect {
     is_erased: bool,
 }
 
+/// Returns how many places of each cohort the closings list. Any need feature level 5.
+fn winners(context: &Context) -> u32 {
+    if context.world.scenario.starts_at_latest_level() { SEATS - 1 } else { 0 }
+}
+
 async fn declare(context: &Context) -> Result<Vec<Board<usize, i64>>, BoardError> {
     let league = League::new(SEATS).tiers(TIERS).promote(1).relegate(1);
     let rules = Rules::default().periods([Cycle::Season]).keep(KEEP_MAX).league(league);
-    let (rules, mut boards) = (rules.closings("leagues/closings"), Vec::new());
+    let (rules, mut boards) = (rules.closings(CLOSINGS).winners(winners(context)), Vec::new());
     for name in BOARDS {
         boards.push(context.entities.board(name, &rules).await?);
     }
@@ -138,9 +146,10 @@ impl Leagues {
                 seasons.push(board.period(next).results(0, 1_000).await?);
             }
             board.publish_closings().await?;
-            let feed: Vec<_> = board.closings().all(None).try_collect().await?;
-            let closings: Vec<_> =
-                feed.iter().filter(|it| it.value.board == name).map(|it| it.value.period).collect();
+            let feed = context.entities.feed::<Json<ClosingWithWinners>>(CLOSINGS).all(None);
+            let mut feed: Vec<_> = feed.map_ok(|it| it.value.0).try_collect().await?;
+            feed.retain(|it| it.closing.board == name);
+            let closings = Vec::from_iter(feed.iter().map(|it| it.closing.period));
 
             let mut problems = [check_cohorts(&seasons), self.check_sums(index, &seasons)].concat();
             if !closings.iter().eq(seasons.iter().rev().skip(1).map(|it| &it.period.id)) {
@@ -149,6 +158,8 @@ impl Leagues {
                     seasons.len()
                 ));
             }
+            let announced = feed.iter().rev().zip(&seasons);
+            problems.extend(announced.filter_map(|it| check_winners(it.0, it.1, winners(context))));
             self.problems.lock().extend(problems.iter().map(|it| format!("{name}: {it}")));
         }
         Ok(())
@@ -187,6 +198,23 @@ impl Leagues {
         problems.extend(counted.iter().map(|it| format!("no write explains {it:?}")));
         problems
     }
+}
+
+/// Checks that no place and no member wins twice, and that the winners are the best `count` of each cohort, unless the season was
+/// corrected.
+fn check_winners(entry: &ClosingWithWinners, season: &Season, count: u32) -> Option<String> {
+    let found = Vec::from_iter(entry.winners.iter().map(|it| {
+        ((it.tier, it.cohort, it.rank), it.member.as_u64().map(|it| it as usize), it.movement)
+    }));
+    let best = season.cohorts.iter().flat_map(|cohort| {
+        cohort.entries.iter().take(count as usize).map(|it| {
+            ((Some(cohort.tier), Some(cohort.number), it.rank), Some(it.member), Some(it.movement))
+        })
+    });
+    let is_right = found.is_sorted_by(|one, next| one.0 < next.0)
+        && BTreeSet::from_iter(found.iter().map(|it| it.1)).len() == found.len()
+        && (season.revision > 0 || best.eq(found.iter().copied()));
+    (!is_right).then(|| format!("the wrong winners {found:?}: {season:?}"))
 }
 
 /// Checks seats, moves and tiers. An erased member has no earlier entries, and starts in tier 1 again.
