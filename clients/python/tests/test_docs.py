@@ -34,7 +34,5 @@ def test_weekly_leagues(
     example["main"](urls)
     lines = capsys.readouterr().out.splitlines()
     assert lines[:3] == ["ann: tier 3, 300 coins", "bob: tier 3, 150 coins", "cid: tier 2, 125 coins"]
-    # As if the payer had crashed before it recorded the week.
-    assert kvs.table(example["PAID"]).delete("season:1")
-    assert next(example["pay_prizes"](kvs)) == "season:1"
+    example["pay_prizes"](kvs)
     assert example["balance"](kvs, "ann") == 300

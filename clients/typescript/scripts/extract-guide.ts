@@ -20,3 +20,4 @@ function backend(guide: string): string {
 writeFileSync(`${directory}/guide-backend.ts`, `${backend("typescript")}\nconsole.log(token);\n`);
 writeFileSync(`${directory}/guide-page.ts`, blocks("typescript").filter(isPage).join(""));
 writeFileSync(`${directory}/guide-transactions.ts`, backend("transactions"));
+writeFileSync(`${directory}/guide-prizes.ts`, backend("../types/prizes"));

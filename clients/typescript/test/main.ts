@@ -6,6 +6,7 @@ import "./data.js";
 import "./leagues.js";
 import "./transactions.js";
 import "./recipes.js";
+import "./prizes.js";
 import "./live.js";
 import "./sharing.js";
 import "./routing.js";

@@ -1,4 +1,4 @@
-//! The manual's recipe for paying prizes once, in database 0.
+//! The manual's prize worker, on the Redis port of database 0.
 
 use std::collections::HashMap;
 
@@ -26,49 +26,21 @@ fn field<T: FromRedisValue>(map: &Reply, name: &str) -> T {
     redis::from_redis_value_ref(&fields[name]).unwrap()
 }
 
-/// Pays a prize, unless the wallet has its receipt.
-fn pay(redis: &mut Connection, member: &str, closing: &str, coins: u64) -> RedisResult<()> {
-    let (wallet, receipt) = (format!("wallet:{member}"), format!("paid:{closing}"));
-    redis::transaction(redis, &[&wallet], |redis, multi| {
-        let is_paid: bool = redis.hexists(&wallet, &receipt)?;
-        if is_paid {
-            return Ok(Some(()));
+/// Pays each winner of the next closing its score. Returns whether there was such a closing.
+fn pay_next(redis: &mut Connection) -> RedisResult<bool> {
+    redis::transaction(redis, &["prizes/paid"], |redis, multi| {
+        let paid: Option<u64> = redis.get("prizes/paid")?;
+        let next = paid.unwrap_or(0) + 1;
+        let entry: Option<String> = cmd("FEED.GET").arg("prizes").arg(next).query(redis)?;
+        let Some(entry) = entry else { return Ok(Some(false)) };
+        let closing: Value = serde_json::from_str(&entry).unwrap();
+        for winner in closing["winners"].as_array().unwrap() {
+            let wallet = format!("coins/{}", winner["member"].as_str().unwrap());
+            multi.incr(wallet, winner["score"][0].as_u64().unwrap()).ignore();
         }
-        multi.hset(&wallet, &receipt, 1).hincr(&wallet, "coins", coins).query(redis)
+        let committed: Option<()> = multi.set("prizes/paid", next).ignore().query(redis)?;
+        Ok(committed.map(|()| true))
     })
-}
-
-/// Pays each winner its score, from the stored position. After `crash_after` winners, it stops without storing its progress.
-fn consume(redis: &mut Connection, crash_after: usize) -> RedisResult<()> {
-    let position: Option<String> = redis.hget("consumer", "position")?;
-    let after = position.map(|position| ("AFTER", position));
-    let feed: Reply =
-        cmd("FEED.CHANGES").arg(&["prizes", "TIMEOUT", "0"]).arg(after).query(redis)?;
-    let mut winners = 0;
-    for change in field::<Vec<Reply>>(&feed, "changes") {
-        let entry: Value = serde_json::from_str(&field::<String>(&change, "value")).unwrap();
-        let [board, period] = ["board", "period"].map(|name| entry[name].as_str().unwrap());
-        let closing = format!("{board}/{period}");
-        let stored: Option<u64> = redis.hget("consumer", &closing)?;
-        let mut cursor = stored.unwrap_or(0);
-        loop {
-            let words = [board, "PERIOD", period, "LIMIT", "4", "CURSOR"];
-            let page: Reply = cmd("BOARD.RESULTS").arg(&words).arg(cursor).query(redis)?;
-            for cohort in field::<Vec<Reply>>(&page, "cohorts") {
-                let winner = field::<Vec<Reply>>(&cohort, "entries").remove(0);
-                let score: Vec<u64> = field(&winner, "score");
-                pay(redis, &field::<String>(&winner, "member"), &closing, score[0])?;
-                winners += 1;
-                if winners == crash_after {
-                    return Ok(());
-                }
-            }
-            let Some(next) = field::<Option<u64>>(&page, "next") else { break };
-            cursor = next;
-            let () = redis.hset("consumer", &closing, cursor)?;
-        }
-    }
-    redis.hset("consumer", "position", field::<String>(&feed, "position"))
 }
 
 /// Repeats a CLI command until it succeeds.
@@ -84,7 +56,7 @@ fn prizes_are_paid_once_when_the_consumer_restarts_and_owners_are_killed() {
     let mut cluster = Cluster::start(3, &[]);
     let mut lines = Vec::new();
     for board in BOARDS {
-        let rules = "--columns xp --periods season --cohort 2 --closings prizes";
+        let rules = "--columns xp --periods season --cohort 2 --closings prizes --winners 1";
         run(&cluster, &Vec::from_iter(format!("board declare {board} {rules}").split(' ')));
         for (member, score, _) in MEMBERS {
             lines.push(json!({ "board": board, "member": member, "score": score }).to_string());
@@ -104,19 +76,19 @@ fn prizes_are_paid_once_when_the_consumer_restarts_and_owners_are_killed() {
             }
             first.retry(|redis| cmd("FEED.LEN").arg("prizes").query::<u64>(redis)) == 2 * season
         });
-        // It stops within the first page, on the second page, and on the second board.
-        first.retry(|redis| consume(redis, 2 * victim + 1));
+        first.retry(pay_next);
         cluster[victim].kill();
 
         run(&cluster, &submit);
         let mut second = Failover::new(&addresses, 0, victim + 1);
-        second.retry(|redis| consume(redis, usize::MAX));
+        while second.retry(pay_next) {}
         for (member, score, wins) in MEMBERS {
-            let wallet = format!("wallet:{member}");
-            let coins: Option<u64> = second.retry(|redis| redis.hget(&wallet, "coins"));
+            let coins: Option<u64> = second.retry(|redis| redis.get(format!("coins/{member}")));
             assert_eq!(coins, wins.then_some(2 * season * score), "{member} in season {season}");
         }
         for board in BOARDS {
+            let info: Reply = second.retry(|redis| cmd("BOARD.INFO").arg(board).query(redis));
+            assert_eq!(field::<u64>(&field(&info, "rules"), "winners"), 1);
             let members: u64 = second.retry(|redis| cmd("BOARD.LEN").arg(board).query(redis));
             assert_eq!(members, 0, "the repeated submit has changed {board}");
         }
