@@ -237,13 +237,19 @@ export interface components {
          * @enum {string}
          */
         Changed: "no" | "unknown";
-        /** @description A target, as `get` names it, and one condition. */
+        /** @description A target, as `get` names it, and one condition. `at_least` and `at_most` can be combined. */
         CheckStep: {
             /**
              * Format: double
-             * @description The lowest number that the target may hold. An absent target counts as 0.
+             * @description The lowest number that the target may hold. An absent target counts as 0, and a score as its first column.
              */
             at_least?: number | null;
+            /**
+             * Format: double
+             * @description The highest number that the target may hold, by the same rules.
+             */
+            at_most?: number | null;
+            column?: string | null;
             entry?: string | null;
             /** @description The value that the target must have. */
             equals?: unknown;
@@ -252,6 +258,7 @@ export interface components {
             field?: string | null;
             key: string;
             member?: string | null;
+            period?: string | null;
             record?: unknown;
             /** @description The version that `get` has returned for the target. */
             version?: string | null;
@@ -480,11 +487,13 @@ export interface components {
             /** @description The type of the entity. */
             type: string;
         };
-        /** @description A string or the field of a hash, and the amount to add, which may be negative. */
+        /** @description A string or the field of a hash or a record, and the amount to add, which may be negative. An absent value starts at 0. */
         IncrementStep: {
             by: number;
             field?: string | null;
             key: string;
+            /** @description The key of a record, which must exist. */
+            record?: unknown;
         };
         /** @description The body of a create request: the fields by type, and optionally a table to index. */
         IndexDeclaration: {
@@ -1236,19 +1245,23 @@ export interface components {
         };
         /** @description A key, or one part of its value. */
         StepTarget: {
+            /** @description One column of a member's score. */
+            column?: string | null;
             /** @description The key of an entry in a feed. */
             entry?: string | null;
             /** @description A field of a hash, or of `record`. */
             field?: string | null;
             key: string;
-            /** @description A member of a set. */
+            /** @description A member of a set, or of a board. On a board, the value is the member's score. */
             member?: string | null;
+            /** @description The period of a member's score. The default is the board's first. */
+            period?: string | null;
             /** @description The key of a record in a table. */
             record?: unknown;
         };
         /** @description The result of `get`. */
         StepValue: {
-            /** @description Null if the target is absent. A set's member is `true`, and a string that is not UTF-8 is an array of bytes. */
+            /** @description Null if the target is absent. A set's member is `true`, a score is an array of its columns, and a string that is not UTF-8 is an array of bytes. */
             value: unknown;
             /** @description A digest of the value, for a later `check`. An absent target has one too. */
             version: string;
@@ -1386,7 +1399,7 @@ export interface components {
             /** @description The `cursor` of the next page. */
             next: string | null;
         };
-        /** @description A transaction. In database 0, its keys need the same hash tag. */
+        /** @description A transaction on any keys of one database. */
         TransactionRequest: {
             /** @description Each step sees the writes of the earlier ones. */
             steps: components["schemas"]["TransactionStep"][];
@@ -1409,7 +1422,7 @@ export interface components {
             /** @description Sets fields of a hash, and counts the new ones. */
             set_fields: components["schemas"]["SetFieldsStep"];
         } | {
-            /** @description Adds to an integer in a string or a hash, and returns the sum. */
+            /** @description Adds to an integer in a string, a hash or a record, and returns the sum. */
             increment: components["schemas"]["IncrementStep"];
         } | {
             /** @description Adds a member to a set. The count is 1 if it is new. */

@@ -1,4 +1,4 @@
-//! Compares JSON numbers of any size.
+//! Compares and converts JSON numbers of any size.
 
 use std::cmp::Ordering;
 
@@ -39,6 +39,19 @@ pub fn compare(one: &str, other: &str) -> Option<Ordering> {
 pub fn to_float(text: &str) -> Option<f64> {
     serde_json::from_str::<&RawValue>(text).ok()?;
     text.parse::<f64>().ok().filter(|float| float.is_finite() || is_too_long(text))
+}
+
+/// Returns the `i64` that the JSON number `text` equals. A float counts only if it is too small to have been rounded.
+///
+/// ```
+/// use kvs_frontend::parse::json_number::to_integer;
+///
+/// assert_eq!(["7", "7.0", "7.5", "1e18"].map(to_integer), [Some(7), Some(7), None, None]);
+/// ```
+pub fn to_integer(text: &str) -> Option<i64> {
+    let float = to_float(text)?;
+    let is_exact = float.fract() == 0.0 && float.abs() < EXACT_INTEGER_MAX;
+    text.parse().ok().or(is_exact.then_some(float as i64))
 }
 
 /// Returns the number of digits before the decimal point, and the significant digits.

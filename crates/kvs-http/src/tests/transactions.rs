@@ -1,10 +1,10 @@
 //! `/v1/transactions`.
 
 use futures_util::future::join_all;
-use kvs::CallOptions;
 use kvs::cluster::Owner;
 use kvs::entities::{Command, Entities as _};
 use kvs::internal::WholeCommand;
+use kvs::{CallOptions, JsonRecord};
 
 use super::schema::assert_documented;
 use super::*;
@@ -51,10 +51,12 @@ async fn each_step_has_its_documented_result() {
         (r#"{"get":{"key":"cars","record":7,"field":"name"}}"#, r#""value":"Mini""#),
         (r#"{"put_record":{"key":"cars","record":7,"value":{"name":"Fiat"}}}"#, r#"{"count":0}"#),
         (r#"{"get":{"key":"cars","record":7}}"#, r#""value":{"name":"Fiat"}"#),
+        (r#"{"increment":{"key":"cars","record":7,"field":"wins","by":2}}"#, r#"{"sum":2}"#),
         (r#"{"put_entry":{"key":"ledger","value":"-30"}}"#, r#"{"eid":2,"revision":1}"#),
         (r#"{"put_entry":{"key":"ledger","entry":"gift","value":"+9"}}"#, r#""revision":2"#),
         (r#"{"get":{"key":"ledger","entry":"gift"}}"#, r#""value":"+9""#),
         (r#"{"submit":{"key":"xp","member":"ann","mode":"add","score":5}}"#, r#""rank":1"#),
+        (r#"{"get":{"key":"xp","member":"ann"}}"#, r#""value":[5]"#),
         (r#"{"remove_score":{"key":"xp","member":"ann"}}"#, r#"{"count":1}"#),
         (r#"{"remove":{"key":"user","field":"id"}}"#, r#"{"count":1}"#),
         (r#"{"remove":{"key":"items","member":"cap"}}"#, r#"{"count":1}"#),
@@ -81,6 +83,15 @@ async fn a_failed_condition_changes_nothing_and_reports_what_it_found() {
     for (check, found) in [
         (r#""key":"coins","at_least":100"#, None),
         (r#""key":"coins","at_least":100.5"#, Some(json!("100"))),
+        (r#""key":"coins","at_most":100"#, None),
+        (r#""key":"coins","at_most":99.5"#, Some(json!("100"))),
+        (r#""key":"coins","at_least":100,"at_most":100"#, None),
+        (r#""key":"coins","at_least":1,"at_most":99"#, Some(json!("100"))),
+        (r#""key":"coins","at_least":101,"at_most":200"#, Some(json!("100"))),
+        (r#""key":"none","at_most":0"#, None),
+        (r#""key":"none","at_most":-1"#, Some(Value::Null)),
+        (r#""key":"user","field":"name","at_most":0"#, Some(json!("Ann"))),
+        (r#""key":"items","at_most":9"#, Some(json!(["hat"]))),
         (r#""key":"coins","equals":100"#, None),
         (r#""key":"coins","equals":"99""#, Some(json!("100"))),
         (r#""key":"coins","exists":false"#, Some(json!("100"))),
@@ -161,10 +172,93 @@ async fn conditions_compare_integers_of_any_size() {
         ("gold", r#""equals":100000000000000000001"#, 412),
         ("gold", r#""equals":1e20"#, 200),
         ("gold", r#""at_least":"1""#, 400),
+        ("gold", r#""at_most":99999999999999999999"#, 412),
+        ("gold", r#""at_most":1e20"#, 200),
+        ("gold", r#""at_most":"1""#, 400),
         ("debt", r#""at_least":-1e20"#, 412),
         ("code", r#""equals":7"#, 412),
     ];
     check_fields(record, &cases).await;
+}
+
+#[tokio::test]
+async fn a_condition_on_a_score_names_a_column_and_a_period() {
+    let at = shop().await;
+    let rules = r#"{"columns":[{"name":"points","type":"i64"},{"name":"time","type":"f64"}],"periods":["season","all"]}"#;
+    expect(&at, ("put", "/v1/boards/quiz?db=1", "", rules), 201, "").await;
+    let add = |score| {
+        body(&format!(
+            r#"{{"submit":{{"key":"quiz","member":"ann","mode":"add","score":{score}}}}}"#
+        ))
+    };
+    expect(&at, ("post", URL, "", &add("[9007199254740990,0.1]")), 200, "").await;
+    expect(&at, ("post", "/v1/boards/quiz/seasons/1/close?db=1", "", ""), 200, "").await;
+    expect(&at, ("post", URL, "", &add("[3,0.2]")), 200, "").await;
+    for (check, status, text) in [
+        (r#""member":"ann","at_least":3,"at_most":3"#, 200, ""),
+        (r#""member":"ann","at_least":4"#, 412, r#""found":[3,0.2]"#),
+        (r#""member":"ann","equals":3"#, 200, ""),
+        (r#""member":"ann","equals":[3,0.2]"#, 200, ""),
+        (r#""member":"ann","equals":[3,0.3]"#, 412, "but is [3,0.2]"),
+        (r#""member":"ann","column":"time","at_most":0.1"#, 412, r#""found":0.2"#),
+        (r#""member":"ann","column":"time","period":"season:1","at_most":0.1"#, 200, ""),
+        (r#""member":"ann","column":"time","period":"all","equals":0.30000000000000004"#, 200, ""),
+        (r#""member":"ann","period":"all","at_most":9007199254740993"#, 200, ""),
+        (r#""member":"ann","period":"all","at_most":9007199254740992"#, 412, "the period all of"),
+        (r#""member":"bob","exists":false"#, 200, ""),
+        (r#""member":"bob","at_most":0"#, 200, ""),
+        (r#""member":"bob","column":"time","at_least":1"#, 412, r#""found":null"#),
+        (r#""member":"bob","column":"tim","at_most":1"#, 400, "has no column"),
+        (r#""member":"bob","period":"week","at_most":1"#, 404, "unknown period"),
+        (r#""column":"time","at_most":1"#, 400, "need the member"),
+    ] {
+        let step = format!(r#"{{"check":{{"key":"quiz",{check}}}}}"#);
+        expect(&at, ("post", URL, "", &body(&step)), status, text).await;
+    }
+    for (key, status, text) in [("none", 200, r#""value":null"#), ("items", 409, "wrong_type")] {
+        let step = format!(r#"{{"get":{{"key":"{key}","member":"hat","period":"all"}}}}"#);
+        expect(&at, ("post", URL, "", &body(&step)), status, text).await;
+    }
+}
+
+#[tokio::test]
+async fn an_increment_changes_one_field_of_a_record() {
+    let kvs = Kvs::memory();
+    let at = serve(app(&kvs), None);
+    let declaration = r#"{"key":["id"],"unique":[["seat"]],"columns":{"zip":"string"}}"#;
+    expect(&at, ("put", "/v1/tables/fans", "", declaration), 204, "").await;
+    let table = kvs.entities().existing_table::<Value, JsonRecord>("fans");
+    let record = |version, text: &str| JsonRecord { version, text: text.to_owned() };
+    let kept =
+        r#""id":1, "big":18446744073709551617, "half":0.50, "code":"7", "none":null, "list":[{}]"#;
+    let first = record(1, &format!(r#"{{"xp":9007199254740992,"seat":1,"laps":2.0,{kept}}}"#));
+    table.put_all(&[(json!(1), first), (json!(2), record(2, r#"{"seat":2}"#))]).await.unwrap();
+    let deep = ["a"; 200].join(".");
+    for (record, field, by, status, text) in [
+        (1, "xp", 1, 200, r#"{"sum":9007199254740993}"#),
+        (1, "xp", i64::MAX, 400, r#""overflow""#),
+        (1, "laps", -3, 200, r#"{"sum":-1}"#),
+        (1, "won.spa", 1, 200, r#"{"sum":1}"#),
+        (1, "won.spa", 1, 200, r#"{"sum":2}"#),
+        (1, "seat", 1, 400, "not_unique"),
+        (1, "seat", 2, 200, r#"{"sum":3}"#),
+        (2, "seat", 1, 400, "not_unique"),
+        (1, "id", 1, 400, "key field"),
+        (1, &deep, 1, 400, "recursion limit"),
+        (3, "xp", 1, 404, "Put the record first"),
+    ]
+    .into_iter()
+    .chain(
+        ["big", "half", "code", "none", "list.a", "won", "zip"]
+            .map(|it| (1, it, 1, 400, "not_an_integer")),
+    ) {
+        let step =
+            json!({ "increment": { "key": "fans", "record": record, "field": field, "by": by } });
+        expect(&at, ("post", PATH, "", &body(&step.to_string())), status, text).await;
+    }
+    let expected =
+        format!(r#"{{"xp":9007199254740993,"seat":3,"laps":-1,{kept},"won":{{"spa":2}}}}"#);
+    assert_eq!(table.get(&json!(1)).await.unwrap(), Some(record(1, &expected)));
 }
 
 #[tokio::test]
@@ -179,6 +273,10 @@ async fn a_version_holds_until_its_target_changes() {
         (
             r#""key":"cars","record":7"#,
             r#"{"put_record":{"key":"cars","record":7,"value":{"name":"Fiat"}}}"#,
+        ),
+        (
+            r#""key":"xp","member":"ann""#,
+            r#"{"submit":{"key":"xp","member":"ann","mode":"add","score":0}}"#,
         ),
         (r#""key":"ledger""#, r#"{"put_entry":{"key":"ledger","entry":"gift","value":"+1"}}"#),
     ] {
@@ -199,6 +297,16 @@ async fn a_refused_step_changes_nothing() {
         (r#"{"buy":{"key":"a"}}"#, 400, "invalid", "expected one of `check`"),
         (r#"{"check":{"key":"a"}}"#, 400, "invalid", "exactly one of"),
         (r#"{"get":{"key":"a","field":"f","member":"m"}}"#, 400, "invalid", "only one of"),
+        (r#"{"check":{"key":"a","exists":true,"at_most":1}}"#, 400, "invalid", "exactly one of"),
+        (r#"{"increment":{"key":"cars","record":7,"by":1}}"#, 400, "invalid", "needs a field"),
+        (
+            r#"{"increment":{"key":"user","record":7,"field":"id","by":1}}"#,
+            409,
+            "wrong_type",
+            "hash",
+        ),
+        (r#"{"remove":{"key":"xp","member":"a","period":"all"}}"#, 400, "invalid", "remove_score"),
+        (r#"{"get":{"key":"user","member":"a"}}"#, 409, "wrong_type", "not set or board"),
         (r#"{"get":{"key":""}}"#, 400, "invalid", "empty"),
         (r#"{"get":{"key":"xp"}}"#, 400, "invalid", "is a board"),
         (r#"{"get":{"key":"large"}}"#, 400, "too_large", "smaller values"),

@@ -142,6 +142,8 @@ async fn every_step_of_a_transaction_needs_its_right() {
         ("app", r#"{"check":{"key":"read","exists":false}}"#, 200),
         ("app", r#"{"check":{"key":"write","at_least":2}}"#, 403),
         ("app", r#"{"increment":{"key":"write","by":0}}"#, 403),
+        ("app", r#"{"increment":{"key":"write","record":1,"field":"xp","by":0}}"#, 403),
+        ("app", r#"{"check":{"key":"write","member":"ann","column":"xp","at_most":2}}"#, 403),
         ("app", r#"{"delete":{"key":"read"}}"#, 403),
         ("app", r#"{"get":{"key":"other"}}"#, 403),
         ("reader", r#"{"delete":{"key":"write"}}"#, 403),

@@ -8,12 +8,12 @@ use kvs_frontend::types::board::parse::JsonSubmission;
 use kvs_frontend::types::codec::Codec;
 use kvs_frontend::types::{board, feed};
 
-use super::condition;
 use super::read::{Reader, version};
 use super::steps::{
     ExpireStep, IncrementStep, MemberStep, Part, PutEntryStep, PutRecordStep, SetFieldsStep,
     SetStep, Step, StepCount, StepResult, StepSum, StepValue, SubmitStep, not_removable,
 };
+use super::{condition, record_field};
 use crate::moved_keys::check_not_moved;
 use crate::response::ApiResult;
 use crate::table_records;
@@ -41,10 +41,23 @@ pub(super) async fn run(
             let fields: Vec<_> = fields.iter().map(|(field, value)| (field, raw(value))).collect();
             count(entities.hash(key).put_all(fields).await?)
         }
-        Step::Increment(IncrementStep { field, by, .. }) => {
-            let sum = match field {
-                Some(field) => entities.hash::<Raw>(key).increment_decimal(field, *by).await?,
-                None => entities.register::<Raw>(key).increment_decimal(*by).await?,
+        Step::Increment(IncrementStep { record, field, by, .. }) => {
+            let sum = match (record, field) {
+                (Some(record), Some(field)) => {
+                    Box::pin(record_field::increment(
+                        entities,
+                        reader,
+                        key,
+                        record.get(),
+                        field,
+                        *by,
+                    ))
+                    .await?
+                }
+                (None, Some(field)) => {
+                    entities.hash::<Raw>(key).increment_decimal(field, *by).await?
+                }
+                (_, None) => entities.register::<Raw>(key).increment_decimal(*by).await?,
             };
             Some(StepResult::Sum(StepSum { sum }))
         }
@@ -105,7 +118,7 @@ async fn remove(entities: &Executor, key: &str, part: Part<'_>) -> ApiResult<boo
         Part::Entry(entry) => {
             entities.feed::<Raw>(key).remove_item(EntryRef::Key(entry.to_owned())).await?.is_some()
         }
-        Part::Key | Part::RecordField(..) => return Err(not_removable()),
+        Part::Key | Part::RecordField(..) | Part::Score(_) => return Err(not_removable()),
     })
 }
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::read::{Found, Reader, version};
-use super::steps::{CheckStep, Condition, Part};
+use super::steps::{CheckStep, Condition, Part, Score};
 use crate::error::ErrorCode;
 use crate::response::{ApiError, ApiResult};
 
@@ -36,7 +36,7 @@ pub(super) async fn check(reader: &mut Reader, step: &CheckStep) -> ApiResult<()
     }
     let description = match (&found, part) {
         (None, _) => "absent".to_owned(),
-        (Some(_), Part::Member(_)) => "present".to_owned(),
+        (Some(found), Part::Member(_)) if found.get() == "true" => "present".to_owned(),
         (Some(found), _) => shorten(found.get()),
     };
     let error = failed(key, part, condition, &description);
@@ -54,21 +54,30 @@ fn holds(condition: Condition<'_>, part: Part<'_>, found: &Found) -> bool {
         (Condition::Equals(_), None) => false,
         (Condition::Equals(expected), Some(found)) => match (parse(found), parse(expected)) {
             // Outside records, numbers are stored as strings.
-            (Some(found), Some(Value::Number(expected)))
-                if !matches!(part, Part::RecordField(..)) =>
-            {
-                compare(&found, &expected.to_string()).is_some_and(Ordering::is_eq)
+            (_, Some(Value::Number(_))) if !matches!(part, Part::RecordField(..)) => {
+                is_within(found.get(), part, Some(expected.get()), Some(expected.get()))
             }
             (Some(found), Some(expected)) => is_equal(&found, &expected),
             _ => false,
         },
-        (Condition::AtLeast(lowest), None) => {
-            json_number::compare("0", lowest).is_some_and(Ordering::is_ge)
-        }
-        (Condition::AtLeast(lowest), Some(found)) => {
-            parse(found).and_then(|found| compare(&found, lowest)).is_some_and(Ordering::is_ge)
+        (Condition::Range(lowest, highest), _) => {
+            is_within(found.as_deref().map_or("0", RawValue::get), part, lowest, highest)
         }
     }
+}
+
+/// Returns whether `json` is a number within the bounds. A string may spell the number, and a score stands for its first column.
+fn is_within(json: &str, part: Part<'_>, lowest: Option<&str>, highest: Option<&str>) -> bool {
+    let spelled = serde_json::from_str::<String>(json).ok();
+    let first_column = match part {
+        Part::Member(_) | Part::Score(_) => {
+            serde_json::from_str::<Vec<&RawValue>>(json).ok().and_then(|it| it.into_iter().next())
+        }
+        _ => None,
+    };
+    let number = spelled.as_deref().or(first_column.map(RawValue::get)).unwrap_or(json);
+    lowest.is_none_or(|it| json_number::compare(number, it).is_some_and(Ordering::is_ge))
+        && highest.is_none_or(|it| json_number::compare(number, it).is_some_and(Ordering::is_le))
 }
 
 /// Compares a value with a JSON number. Returns `None` unless the value is a number, or a string that spells one.
@@ -104,6 +113,11 @@ fn failed(key: &str, part: Part<'_>, condition: Condition<'_>, found: &str) -> A
         Part::Key => String::new(),
         Part::Field(field) => format!("the field {:?} of ", shorten(field)),
         Part::Member(member) => format!("the member {:?} of ", shorten(member)),
+        Part::Score(Score { member, column, period }) => {
+            let column = column.map_or("score".to_owned(), |it| format!("column {it:?}"));
+            let period = period.map_or_else(String::new, |it| format!("the period {it} of "));
+            format!("the {column} of the member {:?} in {period}", shorten(member))
+        }
         Part::Record(record) => format!("the record {} of ", shorten(record)),
         Part::RecordField(record, field) => {
             format!("the field {:?} in the record {} of ", shorten(field), shorten(record))
@@ -115,7 +129,11 @@ fn failed(key: &str, part: Part<'_>, condition: Condition<'_>, found: &str) -> A
         Condition::Exists(false) => "be absent".to_owned(),
         Condition::Equals(value) => format!("equal {}", shorten(value.get())),
         Condition::Version(_) => "be unchanged".to_owned(),
-        Condition::AtLeast(lowest) => format!("be at least {}", shorten(lowest)),
+        Condition::Range(lowest, highest) => {
+            let lowest = lowest.map(|it| format!("at least {}", shorten(it)));
+            let highest = highest.map(|it| format!("at most {}", shorten(it)));
+            format!("be {}", Vec::from_iter(lowest.into_iter().chain(highest)).join(" and "))
+        }
     };
     let problem = format!("{part}{key:?} must {expected}, but is {found}; nothing was changed");
     ApiError::new(StatusCode::PRECONDITION_FAILED, problem).with_code(ErrorCode::ConditionFailed)

@@ -10,5 +10,6 @@ mod condition;
 mod execute;
 pub(crate) mod forward;
 mod read;
+mod record_field;
 mod split;
 pub(crate) mod steps;

@@ -3,17 +3,19 @@
 use std::collections::BTreeMap;
 
 use futures_util::TryStreamExt;
+use kvs::board::{BoardError, BoardRefusal};
 use kvs::entities::Executor;
 use kvs::{BoxStream, CallOptions, DbaError, EntryRef, Feed, Outcome, Raw};
 use kvs_frontend::parse::json_path;
 use kvs_frontend::port::reply_buffer::{Charge, Overflow};
 use kvs_frontend::types::feed::{FeedHandle, reply};
-use kvs_frontend::types::typed_values;
+use kvs_frontend::types::reply::ScoreColumn;
+use kvs_frontend::types::{board, typed_values};
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::steps::{Part, invalid};
+use super::steps::{Part, Score, invalid};
 use crate::error::{ErrorCode, LOADING};
 use crate::moved_keys::check_not_moved;
 use crate::response::{ApiError, ApiResult};
@@ -65,10 +67,20 @@ impl Reader {
             Part::Field(field) => {
                 self.text(key, entities.hash::<Raw>(key).get(field).await?).await?
             }
-            Part::Member(member) => match entities.set::<Vec<u8>>(key).contains(member).await? {
-                true => to_json(&true)?,
-                false => None,
+            Part::Member(member) => match entities.set::<Vec<u8>>(key).contains(member).await {
+                Ok(true) => to_json(&true)?,
+                Ok(false) => None,
+                Err(DbaError::WrongType { found, .. }) if found == "board" => {
+                    Box::pin(self.score(key, Score { member, column: None, period: None })).await?
+                }
+                Err(DbaError::WrongType { name, found, .. }) => {
+                    return Err(
+                        DbaError::WrongType { name, found, expected: "set or board" }.into()
+                    );
+                }
+                Err(error) => return Err(error.into()),
             },
+            Part::Score(score) => Box::pin(self.score(key, score)).await?,
             Part::Record(record) | Part::RecordField(record, _) => {
                 table_records::read(&entities.existing_table(key), record).await?
             }
@@ -89,7 +101,7 @@ impl Reader {
     }
 
     /// Counts bytes against the limit and the budget.
-    fn count(&mut self, bytes: usize) -> ApiResult<()> {
+    pub(super) fn count(&mut self, bytes: usize) -> ApiResult<()> {
         self.bytes += bytes;
         if self.bytes > READ_BYTES_MAX {
             let problem = format!(
@@ -119,6 +131,30 @@ impl Reader {
             |feed: Feed<Raw>| async move { feed.item(EntryRef::Key(entry.to_owned())).await };
         let (item, renderer) = feed.read(query).await?;
         item.map_or(Ok(None), |item| to_json(&renderer.value(&item.value)?))
+    }
+
+    /// Reads a score as an array, or one of its columns as a number. A missing key has no scores.
+    async fn score(
+        &self,
+        key: &str,
+        Score { member, column, period }: Score<'_>,
+    ) -> ApiResult<Found> {
+        let board = board::query::board(&self.entities, key, period);
+        let mut page = match board.among(&[member.to_owned()]).await {
+            Err(error @ BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => {
+                return self.type_of(key).await?.map_or(Ok(None), |_| Err(error.into()));
+            }
+            page => page?,
+        };
+        let score = page
+            .entries
+            .pop()
+            .map(|it| Vec::from_iter(it.score.into_iter().map(ScoreColumn::Number)));
+        let Some(column) = column else { return score.as_ref().map_or(Ok(None), to_json) };
+        let index = page.columns.iter().position(|name| name == column).ok_or_else(|| {
+            invalid(format!("{key:?} has no column {column:?}, only {:?}", page.columns))
+        })?;
+        score.as_ref().and_then(|score| score.get(index)).map_or(Ok(None), to_json)
     }
 
     /// Reads a whole key of the type `kind`. Fields and members are sorted, so that equal contents have equal versions.

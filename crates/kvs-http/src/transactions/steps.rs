@@ -25,7 +25,7 @@ const STEPS_MAX: usize = 256;
 /// The size limit of a transaction's JSON.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 
-/// A transaction. In database 0, its keys need the same hash tag.
+/// A transaction on any keys of one database.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TransactionRequest<'a> {
@@ -48,7 +48,7 @@ pub(crate) enum Step {
     Set(SetStep),
     /// Sets fields of a hash, and counts the new ones.
     SetFields(SetFieldsStep),
-    /// Adds to an integer in a string or a hash, and returns the sum.
+    /// Adds to an integer in a string, a hash or a record, and returns the sum.
     Increment(IncrementStep),
     /// Adds a member to a set. The count is 1 if it is new.
     AddMember(MemberStep),
@@ -75,8 +75,13 @@ pub(crate) struct StepTarget {
     pub(crate) key: String,
     /// A field of a hash, or of `record`.
     field: Option<String>,
-    /// A member of a set.
+    /// A member of a set, or of a board. On a board, the value is the member's score.
     member: Option<String>,
+    /// One column of a member's score.
+    column: Option<String>,
+    /// The period of a member's score. The default is the board's first.
+    #[schema(value_type = Option<String>)]
+    period: Option<Parsed<Period>>,
     /// The key of a record in a table.
     #[schema(value_type = Option<Value>)]
     record: Option<Box<RawValue>>,
@@ -84,13 +89,16 @@ pub(crate) struct StepTarget {
     entry: Option<String>,
 }
 
-/// A target, as `get` names it, and one condition.
+/// A target, as `get` names it, and one condition. `at_least` and `at_most` can be combined.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CheckStep {
     pub(crate) key: String,
     field: Option<String>,
     member: Option<String>,
+    column: Option<String>,
+    #[schema(value_type = Option<String>)]
+    period: Option<Parsed<Period>>,
     #[schema(value_type = Option<Value>)]
     record: Option<Box<RawValue>>,
     entry: Option<String>,
@@ -102,9 +110,12 @@ pub(crate) struct CheckStep {
     equals: Option<Box<RawValue>>,
     /// The version that `get` has returned for the target.
     version: Option<String>,
-    /// The lowest number that the target may hold. An absent target counts as 0.
+    /// The lowest number that the target may hold. An absent target counts as 0, and a score as its first column.
     #[schema(value_type = Option<f64>)]
     at_least: Option<Box<RawValue>>,
+    /// The highest number that the target may hold, by the same rules.
+    #[schema(value_type = Option<f64>)]
+    at_most: Option<Box<RawValue>>,
 }
 
 /// A string and its value.
@@ -124,11 +135,14 @@ pub(crate) struct SetFieldsStep {
     pub(crate) fields: BTreeMap<String, String>,
 }
 
-/// A string or the field of a hash, and the amount to add, which may be negative.
+/// A string or the field of a hash or a record, and the amount to add, which may be negative. An absent value starts at 0.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct IncrementStep {
     pub(crate) key: String,
+    /// The key of a record, which must exist.
+    #[schema(value_type = Option<Value>)]
+    pub(crate) record: Option<Box<RawValue>>,
     pub(crate) field: Option<String>,
     pub(crate) by: i64,
 }
@@ -212,7 +226,7 @@ pub(crate) enum StepResult {
 /// The result of `get`.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct StepValue {
-    /// Null if the target is absent. A set's member is `true`, and a string that is not UTF-8 is an array of bytes.
+    /// Null if the target is absent. A set's member is `true`, a score is an array of its columns, and a string that is not UTF-8 is an array of bytes.
     #[schema(required, value_type = Value)]
     pub(crate) value: Option<Box<RawValue>>,
     /// A digest of the value, for a later `check`. An absent target has one too.
@@ -250,10 +264,20 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawV
 pub(crate) enum Part<'a> {
     Key,
     Field(&'a str),
+    /// A member of a set, or the whole score of a board's member in the first period.
     Member(&'a str),
+    Score(Score<'a>),
     Record(&'a str),
     RecordField(&'a str, &'a str),
     Entry(&'a str),
+}
+
+/// The score of a board's member.
+#[derive(Clone, Copy)]
+pub(crate) struct Score<'a> {
+    pub(crate) member: &'a str,
+    pub(crate) column: Option<&'a str>,
+    pub(crate) period: Option<Period>,
 }
 
 impl<'a> Part<'a> {
@@ -268,11 +292,23 @@ impl<'a> Part<'a> {
             _ => return Err(invalid("name only one of field, member, record and entry")),
         })
     }
+
+    /// Narrows a member to a column or a period of its score.
+    fn narrow(self, column: Option<&'a str>, period: Option<&Parsed<Period>>) -> ApiResult<Self> {
+        match (self, column, period.map(|it| it.0)) {
+            (part, None, None) => Ok(part),
+            (Self::Member(member), column, period) => {
+                Ok(Self::Score(Score { member, column, period }))
+            }
+            _ => Err(invalid("column and period need the member of a board")),
+        }
+    }
 }
 
 impl StepTarget {
     pub(crate) fn part(&self) -> ApiResult<Part<'_>> {
-        Part::new(self.record.as_deref(), [&self.field, &self.member, &self.entry])
+        Part::new(self.record.as_deref(), [&self.field, &self.member, &self.entry])?
+            .narrow(self.column.as_deref(), self.period.as_ref())
     }
 }
 
@@ -282,29 +318,41 @@ pub(crate) enum Condition<'a> {
     Exists(bool),
     Equals(&'a RawValue),
     Version(&'a str),
-    AtLeast(&'a str),
+    /// The lowest and the highest number. At least one is given.
+    Range(Option<&'a str>, Option<&'a str>),
 }
 
 impl CheckStep {
     pub(crate) fn part(&self) -> ApiResult<Part<'_>> {
-        Part::new(self.record.as_deref(), [&self.field, &self.member, &self.entry])
+        Part::new(self.record.as_deref(), [&self.field, &self.member, &self.entry])?
+            .narrow(self.column.as_deref(), self.period.as_ref())
     }
 
     pub(crate) fn condition(&self) -> ApiResult<Condition<'_>> {
-        Ok(match (self.exists, &self.equals, &self.version, &self.at_least) {
-            (Some(exists), None, None, None) => Condition::Exists(exists),
-            (None, Some(value), None, None) => Condition::Equals(value),
-            (None, None, Some(version), None) => Condition::Version(version),
-            (None, None, None, Some(lowest)) => match json_number::to_float(lowest.get()) {
-                Some(_) => Condition::AtLeast(lowest.get()),
-                None => return Err(invalid("at_least must be a number")),
-            },
+        let range = (bound("at_least", &self.at_least)?, bound("at_most", &self.at_most)?);
+        Ok(match (self.exists, &self.equals, &self.version, range) {
+            (Some(exists), None, None, (None, None)) => Condition::Exists(exists),
+            (None, Some(value), None, (None, None)) => Condition::Equals(value),
+            (None, None, Some(version), (None, None)) => Condition::Version(version),
+            (None, None, None, (lowest, highest)) if lowest.or(highest).is_some() => {
+                Condition::Range(lowest, highest)
+            }
             _ => {
                 return Err(invalid(
-                    "a check needs exactly one of exists, equals, version and at_least",
+                    "a check needs exactly one of exists, equals, version and a range (at_least, at_most or both)",
                 ));
             }
         })
+    }
+}
+
+/// Returns the bound `name` of a range, if it is given.
+fn bound<'a>(name: &str, json: &'a Option<Box<RawValue>>) -> ApiResult<Option<&'a str>> {
+    match json.as_deref().map(RawValue::get) {
+        Some(text) if json_number::to_float(text).is_none() => {
+            Err(invalid(format!("{name} must be a number")))
+        }
+        bound => Ok(bound),
     }
 }
 
@@ -349,8 +397,13 @@ impl Step {
             _ if step.key().is_empty() => return Err(invalid("the key is empty")),
             Self::Check(check) => check.part().and(check.condition()).map(drop)?,
             Self::Get(target) => target.part().map(drop)?,
-            Self::Remove(target) if matches!(target.part()?, Part::Key | Part::RecordField(..)) => {
+            Self::Remove(target)
+                if matches!(target.part()?, Part::Key | Part::RecordField(..) | Part::Score(_)) =>
+            {
                 return Err(not_removable());
+            }
+            Self::Increment(IncrementStep { record: Some(_), field: None, .. }) => {
+                return Err(invalid("an increment of a record needs a field"));
             }
             Self::Set(SetStep { ttl_ms: Some(ttl_ms), .. })
             | Self::Expire(ExpireStep { ttl_ms, .. })
@@ -388,7 +441,9 @@ pub(crate) fn parse(json: &[u8]) -> ApiResult<Vec<Step>> {
 }
 
 pub(crate) fn not_removable() -> ApiError {
-    invalid("remove needs one of field, member, record and entry; use delete for a whole key")
+    invalid(
+        "remove needs one of field, member, record and entry; use delete for a whole key, and remove_score for a board",
+    )
 }
 
 pub(crate) fn invalid(problem: impl Display) -> ApiError {
