@@ -8,7 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import httpx
 import pytest
 
-from kvs_client import Kvs
+from kvs_client import Kvs, Step, tx
 from kvs_client._routing import Hint, Routing
 
 from .nodes import PASSWORD, wait_until
@@ -36,6 +36,12 @@ class Mock(ThreadingHTTPServer):
                 self.send_response(mock.status)
                 self.end_headers()
                 self.wfile.write((json.dumps(hint) if is_hint else name).encode())
+
+            def do_POST(self) -> None:
+                steps = json.loads(self.rfile.read(int(self.headers["content-length"])))["steps"]
+                self.send_response(200)
+                self.end_headers()
+                self.wfile.write(json.dumps({"results": [{"sum": name, "count": 0} for _ in steps]}).encode())
 
             def log_message(self, *_: object) -> None:
                 pass
@@ -77,6 +83,16 @@ def test_a_failed_owner_sends_the_call_to_the_usual_node(mocks: list[Mock]) -> N
         assert {kvs.hash(name).get("field") for name in ("abc", "abc", "abc", "other")} == {"first"}
         assert mocks[-1].calls <= 1
     assert [mock.calls for mock in mocks[1:-1]] == [0, 0]
+
+
+def test_a_transaction_goes_to_the_first_board_that_it_writes(mocks: list[Mock]) -> None:
+    def server(key: str, *more: Step[object]) -> object:
+        return kvs.transact(tx.counter(key).add(), *more)[0]
+
+    with Kvs([mock.url for mock in mocks]) as kvs:
+        wait_until(lambda: server("abc", tx.board("other").check("ann", at_least=1)) == "owner")
+        assert server("other", tx.board("abc").add("ann", 1), tx.board("other").add("ann", 1)) == "owner"
+        assert server("other", tx.board("abc").remove("ann")) == "owner"
 
 
 def test_a_users_home_database_decides_the_owner() -> None:

@@ -31,8 +31,7 @@ from .proxy import Proxy
 
 @pytest.fixture
 def cars(kvs: Kvs, name: str) -> Table:
-    """A table whose name is a hash tag."""
-    table = kvs.table(f"{{{name}}}")
+    table = kvs.table(f"{name}/cars")
     table.create(key=["id"], unique=[["name"]])
     return table
 
@@ -42,9 +41,9 @@ def win(car: dict[str, Any] | None) -> dict[str, Any]:
 
 
 def test_each_step_has_its_result(kvs: Kvs, cars: Table) -> None:
-    tag = cars.name
-    text, counter, fields = tx.string(f"{tag}s"), tx.counter(f"{tag}c"), tx.hash(f"{tag}h")
-    items, table, feed = tx.set(f"{tag}m"), tx.table(tag), tx.feed(f"{tag}f")
+    prefix = cars.name
+    text, counter, fields = tx.string(f"{prefix}s"), tx.counter(f"{prefix}c"), tx.hash(f"{prefix}h")
+    items, table, feed = tx.set(f"{prefix}m"), tx.table(prefix), tx.feed(f"{prefix}f")
     cases: list[tuple[Step[object], object]] = [
         (text.get(), None),
         (text.set("ë"), None),
@@ -70,6 +69,8 @@ def test_each_step_has_its_result(kvs: Kvs, cars: Table) -> None:
         (table.check(7, equals={"wins": 2}), None),
         (table.check_field(7, "wins", at_least=2), None),
         (table.get_field(7, "wins"), 2),
+        (table.add_to_field(7, "wins", 2**62), 2**62 + 2),
+        (table.check_field(7, "wins", at_least=3, at_most=2**62 + 2), None),
         (table.delete(7), True),
         (table.get(7), None),
         (feed.info(), None),
@@ -78,15 +79,15 @@ def test_each_step_has_its_result(kvs: Kvs, cars: Table) -> None:
         (feed.check("k", equals="b"), None),
         (feed.value("k"), "b"),
         (feed.remove("k"), True),
-        (tx.delete(f"{tag}h"), True),
-        (tx.check(f"{tag}h", exists=False), None),
-        (tx.expire(f"{tag}c", 0.001), True),
+        (tx.delete(f"{prefix}h"), True),
+        (tx.check(f"{prefix}h", exists=False), None),
+        (tx.expire(f"{prefix}c", 0.001), True),
         (text.set("x", ttl=0.001), None),
     ]
     steps, results = zip(*cases, strict=True)
     assert kvs.transact(*steps) == results
     wait_until(lambda: kvs.transact(text.get(), counter.get()) == (None, 0))
-    assert kvs.transact(feed.info()) == (kvs.feed(f"{tag}f").info(),)
+    assert kvs.transact(feed.info()) == (kvs.feed(f"{prefix}f").info(),)
 
 
 def test_submits_need_an_open_period(kvs: Kvs, board: Board) -> None:
@@ -100,10 +101,29 @@ def test_submits_need_an_open_period(kvs: Kvs, board: Board) -> None:
     assert caught.value.code == "period_closed"
 
 
+def test_scores_are_read_and_checked(kvs: Kvs, board: Board) -> None:
+    steps = tx.board(board.name)
+    board.add("a", 2**62)
+    board.close_season(1)
+    assert kvs.transact(
+        steps.score("a"),
+        steps.period("all").score("a"),
+        steps.check("a", exists=False),
+        steps.period("season:1").check("a", column="points", at_least=2**62),
+    ) == (None, [2**62], None, None)
+    with pytest.raises(ConditionFailedError) as caught:
+        kvs.transact(steps.period("all").check("a", at_most=2**62 - 1))
+    assert caught.value.found == [2**62]
+    board.add("a", 1)
+    with pytest.raises(ConflictError, match="expected a set"):
+        kvs.transact(tx.set(board.name).has("a"))
+
+
 def test_a_refusal_changes_nothing(kvs: Kvs, cars: Table) -> None:
     coins = tx.counter(f"{cars.name}coins")
     [(_, version)] = kvs.transact(coins.get().versioned())
     conditions: list[Condition] = [{"exists": False}, {"equals": 4}, {"at_least": 6}, {"version": version}]
+    conditions.append({"at_most": 4})
     for condition in conditions:
         with pytest.raises(ConditionFailedError, match="nothing changed") as caught:
             kvs.transact(coins.add(5), coins.check(**condition))

@@ -95,8 +95,8 @@ export class Kvs {
   }
 
   /**
-   * Runs up to 256 steps from `tx` in order, applies all their writes or none, and returns each result. In database 0, all
-   * names need the same hash tag. A failed `check` throws `ConditionFailedError`.
+   * Runs up to 256 steps from `tx` in order, applies all their writes or none, and returns each result. The names
+   * may be on different nodes. A failed `check` throws `ConditionFailedError`.
    */
   async transact<const Steps extends readonly Step[]>(steps: Steps, options?: WriteOptions): Promise<Results<Steps>> {
     if (!Array.isArray(steps) || !steps.every((step) => step instanceof Step))

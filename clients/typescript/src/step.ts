@@ -3,9 +3,13 @@
 import { parseJson, stringifyJson } from "./encoding.js";
 import type { Schemas } from "./types.js";
 
-/** What a `check` requires. For `atLeast`, an absent value counts as 0. */
+/** What a `check` requires. `atLeast` and `atMost` can be combined, and count an absent value as 0. */
 export type Condition<T = string | number | bigint> =
-  { exists: boolean } | { equals: T } | { atLeast: number | bigint } | { version: string };
+  | { exists: boolean }
+  | { equals: T }
+  | { atLeast: number | bigint }
+  | { atMost: number | bigint }
+  | { version: string };
 
 /** A value, and the version with which a later `check` requires it to be unchanged. An absent value has one too. */
 export interface Versioned<T> {
@@ -47,8 +51,10 @@ export type Results<Steps extends readonly Step[]> = {
 };
 
 export function checkStep(target: Schemas["StepTarget"], condition: Condition<unknown>): Step<undefined> {
-  const { atLeast = null, ...others } = condition as { atLeast?: number };
-  return new Step({ check: { ...others, at_least: atLeast, ...target } }, () => undefined);
+  const { atLeast = null, atMost, ...others } = condition as { atLeast?: number; atMost?: number };
+  // A node of 0.1.2 refuses `at_most`, even if it is null.
+  const range = atMost === undefined ? { at_least: atLeast } : { at_least: atLeast, at_most: atMost };
+  return new Step({ check: { ...others, ...range, ...target } }, () => undefined);
 }
 
 /** Returns a step whose result is whether it has counted an item. */

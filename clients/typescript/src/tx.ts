@@ -7,7 +7,7 @@ import { pathName } from "./request.js";
 import { booleanStep, type Condition, checkStep, Read, Step } from "./step.js";
 import type { TableKey } from "./table.js";
 import type { Optional, Schemas } from "./types.js";
-import { decodeCounter, decodeFeed, decodeHash, decodeSet, decodeText } from "./values.js";
+import { decodeCounter, decodeFeed, decodeHash, decodeMember, decodeScore, decodeSet, decodeText } from "./values.js";
 
 type Target = Schemas["StepTarget"];
 type ScoreOptions = Pick<SubmitOptions, "data">;
@@ -121,7 +121,7 @@ export class SetSteps extends KeySteps {
 
   /** Returns whether the set has a member. */
   has(member: string): Read<boolean> {
-    return new Read(this.#member(member), Boolean);
+    return new Read(this.#member(member), decodeMember);
   }
 
   /** Returns the members. */
@@ -178,6 +178,15 @@ export class TableSteps<T extends object = Record<string, unknown>> extends KeyS
   /** Writes a record, and returns whether its key is new. Its key fields must not contradict `key`. */
   put(key: TableKey, record: T): Step<boolean> {
     return booleanStep({ put_record: { ...this.#record(key), value: record } });
+  }
+
+  /** Adds to a field's 64-bit integer, which starts at 0, and returns the new value. The record must exist. */
+  addToField(
+    key: TableKey,
+    field: (keyof T & string) | `${keyof T & string}.${string}`,
+    amount: number | bigint = 1,
+  ): Step<number | bigint> {
+    return increment(this.#field(key, field), amount);
   }
 
   /** Deletes a record, and returns whether it existed. */
@@ -252,6 +261,16 @@ export class ScoreSteps extends KeySteps {
     this.#period = period;
   }
 
+  /** Requires a condition of a member's score. A number is compared with `column`, or else with the first column. */
+  check(member: string, condition: Condition<Score>, options: Optional<{ column: string }> = {}): Step<undefined> {
+    return checkStep({ ...this.#member(member), column: options.column ?? null }, condition);
+  }
+
+  /** Returns the columns of a member's score, if it has one. */
+  score(member: string): Read<(number | bigint)[] | undefined> {
+    return new Read(this.#member(member), decodeScore);
+  }
+
   /** Submits a score to all open periods. */
   submit(mode: Mode, member: string, score: Score, options: ScoreOptions = {}): Step<Schemas["SubmitResult"]> {
     const submit = { ...this.target, mode, member, score, data: options.data ?? null, period: this.#period };
@@ -272,10 +291,14 @@ export class ScoreSteps extends KeySteps {
   best(member: string, score: Score, options?: ScoreOptions): Step<Schemas["SubmitResult"]> {
     return this.submit("best", member, score, options);
   }
+
+  #member(member: string): Target {
+    return { ...this.target, member: required("member", member), period: this.#period };
+  }
 }
 
 export class BoardSteps extends ScoreSteps {
-  /** Selects a period, which must still be open. */
+  /** Selects a period instead of the board's first. For a submit, it must still be open. */
   period(period: string): ScoreSteps {
     return new ScoreSteps(this.target.key, period);
   }

@@ -30,6 +30,17 @@ export function decodeSet(value: Text[] | null): string[] {
   return value.map(decodeName);
 }
 
+export function decodeMember(value: unknown): boolean {
+  expect("set", value === null || value === true);
+  return value === true;
+}
+
+export function decodeScore(value: (number | bigint)[] | null): (number | bigint)[] | undefined {
+  if (value === null) return undefined;
+  expect("board", Array.isArray(value));
+  return value;
+}
+
 export function decodeFeed(value: Schemas["FeedInfo"] | null): Schemas["FeedInfo"] | undefined {
   if (value === null) return undefined;
   expect("feed", typeof value.head === "number");

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { Kvs } from "kvs-client";
+import { Kvs, type Step, tx } from "kvs-client";
 import { PASSWORD } from "./cluster.js";
 import { becomes, client, cluster, same, serve } from "./fixture.js";
 
@@ -36,6 +36,7 @@ async function mocks(t: TestContext, hint = (_number: number): object => ({})) {
         if (url !== "/v1/ring/owned") state.failures++;
         return to.writeHead(503).end();
       }
+      if (url === "/v1/transactions") return to.end(JSON.stringify({ results: Array(3).fill({ sum: number }) }));
       if (url !== "/v1/ring/owned") return to.end(String(number));
       state.hints++;
       return to.end(JSON.stringify({ ...ring, owned, databases: [3 + number], ...hint(number) }));
@@ -55,6 +56,20 @@ test("a busy client sends each call to its owner, until that fails", async (t) =
   ring.failing = 1;
   for (const [key] of BUCKETS) same(await kvs.hash(key).get("field"), "0");
   assert(ring.failures <= 1);
+});
+
+test("a transaction goes to the owner of the first board that it writes, or else of its first key", async (t) => {
+  const kvs = new Kvs({ nodes: (await mocks(t)).nodes });
+  const [first, second] = [letters(1), letters(3)];
+  const server = async (key: string, ...more: Step[]) => (await kvs.transact([tx.counter(key).add(), ...more]))[0];
+  const servers = () =>
+    Promise.all([
+      server(first, tx.board(second).add("ann", 1), tx.board(first).add("ann", 1)),
+      server(second, tx.board(first).remove("ann")),
+      server(second, tx.board(first).check("ann", { atLeast: 1 })),
+    ]);
+  for (let round = 0; round < 40; round++) await servers();
+  await becomes(servers, [1, 0, 1]);
 });
 
 test("a user's home database decides the owner", async (t) => {

@@ -14,9 +14,9 @@ async function cars(name: string): Promise<Table<Car>> {
 }
 
 test("each step has its result", async () => {
-  await cars("{steps}t");
-  const [text, counter, hash] = [tx.string("{steps}s"), tx.counter("{steps}c"), tx.hash("{steps}h")];
-  const [set, table, feed] = [tx.set("{steps}m"), tx.table<Car>("{steps}t"), tx.feed("{steps}f").json<number[]>()];
+  await cars("steps/t");
+  const [text, counter, hash] = [tx.string("steps/s"), tx.counter("steps/c"), tx.hash("steps/h")];
+  const [set, table, feed] = [tx.set("steps/m"), tx.table<Car>("steps/t"), tx.feed("steps/f").json<number[]>()];
   const cases: [Step, unknown][] = [];
   const expect = (step: Step, result?: unknown) => cases.push([step, result]);
   expect(text.get(), undefined);
@@ -43,6 +43,8 @@ test("each step has its result", async () => {
   expect(table.check(7, { equals: { wins: 2 } }));
   expect(table.checkField(7, "wins", { atLeast: 2 }));
   expect(table.getField(7, "wins"), 2);
+  expect(table.addToField(7, "wins", 2n ** 62n), 2n ** 62n + 2n);
+  expect(table.checkField(7, "wins", { atLeast: 3, atMost: 2n ** 62n + 2n }));
   expect(table.delete(7), true);
   expect(table.get(7), undefined);
   expect(feed.info(), undefined);
@@ -51,9 +53,9 @@ test("each step has its result", async () => {
   expect(feed.check("k", { equals: [2] }));
   expect(feed.value("k"), [2]);
   expect(feed.remove("k"), true);
-  expect(tx.delete("{steps}h"), true);
-  expect(tx.check("{steps}h", { exists: false }));
-  expect(tx.expire("{steps}c", 1), true);
+  expect(tx.delete("steps/h"), true);
+  expect(tx.check("steps/h", { exists: false }));
+  expect(tx.expire("steps/c", 1), true);
   expect(text.set("x", { ttlMs: 1 }));
   same(
     await kvs.transact(cases.map(([step]) => step)),
@@ -71,10 +73,32 @@ test("a transaction submits to open periods", async () => {
   same((await fails(kvs.transact([board.period("season:1").add("a", 1)]), "conflict")).serverCode, "period_closed");
 });
 
+test("a transaction reads and checks scores", async () => {
+  const columns = [
+    { name: "points", type: "i64" },
+    { name: "seconds", type: "f64" },
+  ] as const;
+  const stored = await declared("tx-scores", { columns: [...columns], periods: ["season", "all"] });
+  const board = tx.board(stored.name);
+  await stored.add("a", [2n ** 62n, 1.5]);
+  await stored.closeSeason(1);
+  const [absent, total] = await kvs.transact([
+    board.score("a"),
+    board.period("all").score("a"),
+    board.check("a", { exists: false }),
+    board.period("season:1").check("a", { atMost: 1.5 }, { column: "seconds" }),
+  ]);
+  same([absent, total], [undefined, [2n ** 62n, 1.5]]);
+  const refused = kvs.transact([board.period("all").check("a", { atMost: 2n ** 62n - 1n })]);
+  same(((await fails(refused, "precondition_failed")) as ConditionFailedError).found, total);
+  await stored.add("a", [1, 1]);
+  await fails(kvs.transact([tx.set(stored.name).has("a")]), "decode");
+});
+
 test("a refused transaction changes nothing, and says why", async () => {
-  const [coins, table] = [tx.counter("{no}coins"), await cars("{no}cars")];
+  const [coins, table] = [tx.counter("no/coins"), await cars("no/cars")];
   const [{ version }] = await kvs.transact([coins.get().versioned()]);
-  for (const condition of [{ exists: false }, { equals: 4 }, { atLeast: 6 }, { version }]) {
+  for (const condition of [{ exists: false }, { equals: 4 }, { atLeast: 6 }, { atMost: 4 }, { version }]) {
     const error = await fails(kvs.transact([coins.add(5), coins.check(condition)]), "precondition_failed");
     assert(error instanceof ConditionFailedError);
     same([error.serverCode, error.status, error.step, error.found], ["condition_failed", 412, 1, "5"]);
@@ -96,7 +120,7 @@ test("reading another type fails, without denying the writes", async () => {
 });
 
 test("what a transaction writes can be read", async () => {
-  const [set, feed, table, board] = [kvs.set("{ë}s"), kvs.feed("{ë}f"), await cars("{ë}t"), await declared("{ë}b")];
+  const [set, feed, table, board] = [kvs.set("ë/s"), kvs.feed("ë/f"), await cars("ë/t"), await declared("ë/b")];
   for (const text of ["ë", "", ".", ".."]) {
     await kvs.transact([
       tx.set(set.name).add(text),

@@ -17,6 +17,8 @@ export async function transactions(kvs: Kvs): Promise<[boolean, number | undefin
   // @ts-expect-error: misspelt
   cars.checkField(1, "wns", { atLeast: 1 });
   tx.table<{ won: { spa?: number } }>("cars").checkField(1, "won.spa", { exists: false });
+  // @ts-expect-error: misspelt
+  cars.addToField(1, "wns");
   // @ts-expect-error: a call, not a step
   await kvs.transact([kvs.counter("c").add()]);
   const [isNew, car, { version }] = await kvs.transact([

@@ -10,11 +10,13 @@ T_co = TypeVar("T_co", covariant=True)
 
 
 class Condition(TypedDict, total=False):
-    """What a `check` requires. Give exactly one field."""
+    """What a `check` requires. Give exactly one field, or both `at_least` and `at_most`."""
 
     exists: bool
     equals: Any
     at_least: float
+    """An absent value counts as 0."""
+    at_most: float
     """An absent value counts as 0."""
     version: str
     """The value is unchanged since a read returned this version."""

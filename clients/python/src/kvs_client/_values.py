@@ -33,6 +33,18 @@ def decode_set(value: Any) -> list[str]:
     return [decode_name(member) for member in value or []]
 
 
+def decode_member(value: Any) -> bool:
+    """Decodes whether a set has a member."""
+    _expect("set", value is None or value is True)
+    return value is True
+
+
+def decode_score(value: Any) -> list[int | float] | None:
+    """Decodes the score of a board's member."""
+    _expect("board", value is None or isinstance(value, list))
+    return cast(list[int | float] | None, value)
+
+
 def decode_feed(value: Any) -> FeedInfo | None:
     """Decodes the description of a feed."""
     _expect("feed", value is None or (isinstance(value, dict) and isinstance(value.get("head"), int)))

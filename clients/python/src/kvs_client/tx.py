@@ -7,7 +7,15 @@ from . import types
 from ._records import Key, R
 from ._scores import Data, Score, encode_data
 from ._step import Condition, Read, Step, boolean_step, check_step
-from ._values import decode_counter, decode_feed, decode_hash, decode_set, decode_text
+from ._values import (
+    decode_counter,
+    decode_feed,
+    decode_hash,
+    decode_member,
+    decode_score,
+    decode_set,
+    decode_text,
+)
 from ._wire import portable
 from .errors import InvalidError
 
@@ -102,7 +110,7 @@ class SetSteps(_KeySteps):
 
     def has(self, member: str) -> Read[bool]:
         """Returns whether the set has a member."""
-        return Read(self._target(member=member), bool)
+        return Read(self._target(member=member), decode_member)
 
     def members(self) -> Read[list[str]]:
         """Returns the members."""
@@ -140,6 +148,10 @@ class TableSteps(_KeySteps, Generic[R]):
         """Writes a record, and returns whether its key is new. Its key fields must not contradict `key`."""
         return boolean_step("put_record", self._target(record=key, value=dict(record)))
 
+    def add_to_field(self, key: Key, field: str, amount: int = 1) -> Step[int]:
+        """Adds to a field's 64-bit integer, which starts at 0, and returns the sum. The record must exist."""
+        return _increment(self._target(record=key, field=field), amount)
+
     def delete(self, key: Key) -> Step[bool]:
         """Deletes a record, and returns whether it existed."""
         return boolean_step("remove", self._target(record=key))
@@ -174,18 +186,26 @@ class FeedSteps(_KeySteps):
 
 
 class ScoreSteps(_KeySteps):
-    """The steps that submit to a board."""
+    """The steps on the scores of a board."""
 
     def __init__(self, name: str, period: str | None = None) -> None:
         super().__init__(name)
         self._period = period
 
+    def check(self, member: str, *, column: str | None = None, **condition: Unpack[Condition]) -> Step[None]:
+        """Requires a condition of a member's score. A number is compared with `column`, or else the first."""
+        return check_step(self._member(member) | {"column": column}, condition)
+
+    def score(self, member: str) -> Read[list[int | float] | None]:
+        """Returns the columns of a member's score."""
+        return Read(self._member(member), decode_score)
+
     def submit(
         self, mode: types.SubmitMode, member: str, score: Score, *, data: Data | None = None
     ) -> Step[types.SubmitResult]:
         """Submits a score to all open periods, and returns the stored score and its rank."""
-        submission = {"mode": mode, "score": score, "data": encode_data(data), "period": self._period}
-        return Step("submit", self._target(member=member) | submission, _as_is)
+        submission = {"mode": mode, "score": score, "data": encode_data(data)}
+        return Step("submit", self._member(member) | submission, _as_is)
 
     def set(self, member: str, score: Score, *, data: Data | None = None) -> Step[types.SubmitResult]:
         """Replaces a member's score."""
@@ -199,12 +219,15 @@ class ScoreSteps(_KeySteps):
         """Keeps the better of the stored score and this one."""
         return self.submit("best", member, score, data=data)
 
+    def _member(self, member: str) -> dict[str, Any]:
+        return self._target(member=member) | {"period": self._period}
+
 
 class BoardSteps(ScoreSteps):
     """The steps on a board."""
 
     def period(self, period: str) -> ScoreSteps:
-        """Selects a period, which must still be open."""
+        """Selects a period instead of the board's first. For a submit, it must still be open."""
         return ScoreSteps(self._name, period)
 
     def remove(self, member: str) -> Step[bool]:

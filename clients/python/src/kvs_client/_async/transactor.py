@@ -73,7 +73,7 @@ class AsyncTransactor:
     async def transact(self, *steps: Step[Any], idempotency_key: str | None = None) -> tuple[Any, ...]:
         """Runs up to 256 steps from `tx` in order, applies all their writes or none, and returns each result.
 
-        In database 0, all names need the same hash tag. A failed `check` raises `ConditionFailedError`.
+        The names may be on different nodes. A failed `check` raises `ConditionFailedError`.
         """
         for step in steps:
             if not isinstance(step, Step):

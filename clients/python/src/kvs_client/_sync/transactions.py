@@ -32,7 +32,9 @@ def run_steps(transport: Transport, steps: Sequence[Step[T]], key: str | None = 
             raise
 
     body = {"steps": [{step.operation: step.arguments} for step in steps]}
-    name = steps[0].arguments.get("key") if steps else None
+    # The owner of the first board that it writes runs a transaction best: a board is the likeliest hot key.
+    homes = [step for step in steps if step.operation in ("submit", "remove_score")] or steps
+    name = homes[0].arguments.get("key") if homes else None
     if all(step.operation in ("get", "check") for step in steps):
         return results(transport.get(dict[str, Any], PATH, json=body, name=name))
     return transport.write(list[T], "POST", PATH, key, json=body, parse=committed, name=name)
