@@ -1,17 +1,13 @@
-"""The recipes on transactions. Each call has new idempotency keys, so their window plays no part."""
+"""The recipes on transactions."""
 
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
-from contextlib import contextmanager
-from itertools import count
+from contextlib import suppress
 from types import ModuleType
-from typing import Any
 from unittest.mock import patch
 
-import httpx
 import pytest
 
-from kvs_client import ConditionFailedError, ConflictError, Kvs
+from kvs_client import ConditionFailedError, Kvs, NotFoundError, tx
 
 from .guides import guide_code
 from .nodes import PASSWORD, Node
@@ -29,79 +25,61 @@ def page(kvs: Kvs) -> ModuleType:
     return run_page(kvs)
 
 
-def assert_settled(kvs: Kvs, balances: dict[str, int]) -> None:
-    assert {player: kvs.counter(f"coins/{{{player}}}").get() for player in balances} == balances
-    assert list(kvs.names(prefix="outbox/")) == []
+def balances(kvs: Kvs, *players: str) -> list[int]:
+    return [kvs.counter(f"coins/{player}").get() for player in players]
 
 
-@contextmanager
-def exits_after(requests: int) -> Iterator[None]:
-    send, successes = httpx.Client.send, count(1)
-
-    def send_or_exit(*arguments: Any, **options: Any) -> httpx.Response:
-        response = send(*arguments, **options)
-        if response.is_success and next(successes) == requests:
-            response.close()
-            raise SystemExit
-        return response
-
-    with patch.object(httpx.Client, "send", send_or_exit), pytest.raises(SystemExit):
-        yield
+def items(kvs: Kvs, *players: str) -> list[list[str]]:
+    return [kvs.transact(tx.set(f"items/{player}").members())[0] for player in players]
 
 
-def test_a_payment_survives_a_stop_after_each_request(kvs: Kvs, page: ModuleType) -> None:
-    for stop in (1, 2, 3, 4):
-        payer, payee = f"payer-{stop}", f"payee-{stop}"
-        page.book(payer, "gift", 100)
-        with exits_after(stop):
-            page.pay("1", payer, payee, 60)
-        with ThreadPoolExecutor(3) as pool:
-            list(pool.map(lambda _: page.recover(), range(3)))
-        assert_settled(kvs, {payer: 40, payee: 60})
-        page.pay("1", payer, payee, 60)
-        with pytest.raises(ConditionFailedError):
-            page.pay("2", payer, payee, 60)
-        assert_settled(kvs, {payer: 40, payee: 60})
-
-
-def test_invalid_arguments_move_no_coins(kvs: Kvs, page: ModuleType) -> None:
+def test_a_refused_purchase_or_trade_moves_nothing(kvs: Kvs, page: ModuleType) -> None:
     page.book("eve", "gift", 100)
+    kvs.set("items/fay").add("hat")
     for price in (-1, 0.5):
         with pytest.raises(ValueError, match="must"):
             page.buy("eve", "hat", price)
-    for amount in (-1, 0.5, True):
-        with pytest.raises(ValueError, match="positive integer"):
-            page.pay("1", "eve", "fay", amount)
-    for payment, payee in (("1", ""), ("1" * 505, "fay")):
-        with pytest.raises(ValueError, match="invalid id"):
-            page.pay(payment, "eve", payee, 1)
-    assert_settled(kvs, {"eve": 100, "fay": 0})
+        with pytest.raises(ValueError, match="must"):
+            page.trade("invalid", "fay", "eve", "hat", price)
+    for buyer, item, price in (("eve", "hat", 101), ("eve", "car", 1), ("fay", "hat", 0)):
+        with pytest.raises(ConditionFailedError):
+            page.trade(f"{buyer}/{item}", "fay", buyer, item, price)
+    assert (balances(kvs, "eve", "fay"), items(kvs, "eve", "fay")) == ([100, 0], [[], ["hat"]])
 
 
-def test_a_stuck_payment_blocks_no_other(kvs: Kvs, page: ModuleType) -> None:
-    page.book("gus", "gift", 100)
-    for payee in ("hal", "ida"):
-        kvs.string(f"ledger/{{{payee}}}").set("not a feed")
-        with pytest.raises(ConflictError):
-            page.pay(payee, "gus", payee, 10)
-    page.pay("1", "gus", "joe", 10)
-    for payee in ("hal", "ida"):
-        kvs.delete(f"ledger/{{{payee}}}")
-        page.recover()
-        assert kvs.counter(f"coins/{{{payee}}}").get() == 10
-    assert_settled(kvs, {"gus": 70, "joe": 10})
+def test_a_match_result_is_applied_entirely_and_once(kvs: Kvs, page: ModuleType) -> None:
+    with pytest.raises(NotFoundError):
+        page.finish_match("8", "gus", "hal", "br")
+    assert (balances(kvs, "gus", "hal"), kvs.board("top/world").get("gus")) == ([0, 0], None)
+    kvs.board("top/br").declare(columns=[{"name": "points", "type": "i64"}])
+    with ThreadPoolExecutor(3) as pool:
+        for _ in range(3):
+            pool.submit(page.finish_match, "8", "gus", "hal", "br")
+    assert balances(kvs, "gus", "hal") == [30, 10]
+    for board in ("top/world", "top/br"):
+        entry = kvs.board(board).get("gus")
+        assert entry
+        assert entry["score"] == [3]
 
 
-def test_payments_survive_a_kill(own_cluster: list[Node]) -> None:
-    urls, payers = [node.url for node in own_cluster], [f"trader-{n}" for n in range(8)]
+def test_each_item_is_sold_once_despite_a_kill(own_cluster: list[Node]) -> None:
+    def bid(page: ModuleType, buyer: str, item: str) -> None:
+        with suppress(ConditionFailedError):
+            page.trade(f"{buyer}/{item}", "smith", buyer, item, 10)
+
+    urls = [node.url for node in own_cluster]
+    buyers, stock = ["ida", "joe", "kim"], [f"sword-{n}" for n in range(8)]
     with Kvs(urls, password=PASSWORD, retry_for=120) as kvs, ThreadPoolExecutor(8) as pool:
         page = run_page(kvs)
-        for payer in payers:
-            page.book(payer, "gift", 100)
-        payments = [pool.submit(page.pay, id, payer, "bank", 30) for id in "12" for payer in payers]
-        next(as_completed(payments))
+        for buyer in buyers:
+            page.book(buyer, "gift", 100)
+        for item in stock:
+            kvs.set("items/smith").add(item)
+        trades = [pool.submit(bid, page, buyer, item) for item in stock for buyer in buyers]
+        next(as_completed(trades))
         own_cluster[0].kill()
-        page.recover()
-        for payment in payments:
-            payment.result()
-        assert_settled(kvs, {"bank": 480} | dict.fromkeys(payers, 40))
+        for trade in trades:
+            trade.result()
+        owned = items(kvs, *buyers)
+        assert (sorted(item for it in owned for item in it), items(kvs, "smith")) == (stock, [[]])
+        assert balances(kvs, "smith", *buyers) == [80, *(100 - 10 * len(it) for it in owned)]

@@ -1,16 +1,16 @@
-// The recipes of the manual's page on transactions. Each call has new idempotency keys, so their window plays no part.
+// The recipes of the manual's page on transactions.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ConditionFailedError, KvsError } from "kvs-client";
+import { ConditionFailedError } from "kvs-client";
 import { eventually, PASSWORD } from "./cluster.js";
-import { cluster, kvs, same } from "./fixture.js";
+import { cluster, declared, fails, kvs, same } from "./fixture.js";
 
 interface Recipes {
   buy(player: string, item: string, price: number): Promise<unknown>;
   book(player: string, reason: string, amount: number): Promise<void>;
-  pay(id: string, payer: string, payee: string, amount: number): Promise<void>;
-  recover(): Promise<void>;
+  trade(id: string, seller: string, buyer: string, item: string, price: number): Promise<void>;
+  finishMatch(id: string, winner: string, loser: string, country: string): Promise<void>;
 }
 
 /** Runs the page once. `check` extracts its code. */
@@ -24,66 +24,47 @@ async function recipes(): Promise<Recipes> {
   }
 }
 
-const balances = (players: string[]) => Promise.all(players.map((it) => kvs.counter(`coins/{${it}}`).get()));
-const outboxes = () => kvs.names({ prefix: "outbox/" }).toArray();
+const balances = (players: string[]) => Promise.all(players.map((it) => kvs.counter(`coins/${it}`).get()));
+const items = (players: string[]) => Promise.all(players.map((it) => kvs.set(`items/${it}`).members().toArray()));
 
-test("a payment survives a stop after each request", async (t) => {
-  const { book, pay, recover } = await recipes();
-  const { fetch } = globalThis;
-  for (const stop of [1, 2, 3, 4]) {
-    const [payer, payee] = [`payer-${stop}`, `payee-${stop}`];
-    await book(payer, "gift", 100);
-    let requests = 0;
-    const { mock } = t.mock.method(globalThis, "fetch", async (url: string, init: RequestInit) => {
-      const response = await fetch(url, init);
-      if (response.ok && ++requests === stop) throw new KvsError("aborted", "the process has died");
-      return response;
-    });
-    await assert.rejects(pay("1", payer, payee, 60), /has died/);
-    mock.restore();
-    await Promise.all([recover(), recover(), recover()]);
-    same([await balances([payer, payee]), await outboxes()], [[40, 60], []]);
-    await pay("1", payer, payee, 60);
-    await assert.rejects(pay("2", payer, payee, 60), ConditionFailedError);
-    same(await balances([payer, payee]), [40, 60]);
-  }
-});
-
-test("invalid arguments move no coins", async () => {
-  const { book, buy, pay } = await recipes();
+test("a refused purchase or trade moves nothing", async () => {
+  const { book, buy, trade } = await recipes();
   await book("eve", "gift", 100);
-  for (const price of [-1, 0.5, Number.NaN]) await assert.rejects(buy("eve", "hat", price));
-  for (const amount of [-1, 0.5, "1" as never]) await assert.rejects(pay("1", "eve", "fay", amount), RangeError);
-  await assert.rejects(pay("1", "eve", "", 1), RangeError);
-  await assert.rejects(pay("1".repeat(505), "eve", "fay", 1), RangeError);
-  same([await balances(["eve", "fay"]), await outboxes()], [[100, 0], []]);
+  await kvs.set("items/fay").add("hat");
+  for (const price of [-1, 0.5, Number.NaN, 101]) {
+    await assert.rejects(buy("eve", "hat", price));
+    await assert.rejects(trade(`price ${price}`, "fay", "eve", "hat", price));
+  }
+  await assert.rejects(trade("unowned", "fay", "eve", "car", 1), ConditionFailedError);
+  await assert.rejects(trade("to herself", "fay", "fay", "hat", 0), ConditionFailedError);
+  same(await balances(["eve", "fay"]), [100, 0]);
+  same(await items(["eve", "fay"]), [[], ["hat"]]);
 });
 
-test("a stuck payment blocks no other", async (t) => {
-  const { book, pay, recover } = await recipes();
-  t.mock.method(console, "error", () => {});
-  await book("gus", "gift", 100);
-  for (const payee of ["hal", "ida"]) {
-    await kvs.string(`ledger/{${payee}}`).set("not a feed");
-    await assert.rejects(pay(payee, "gus", payee, 10), KvsError);
-  }
-  await pay("1", "gus", "joe", 10);
-  for (const payee of ["hal", "ida"]) {
-    await kvs.delete(`ledger/{${payee}}`);
-    await recover();
-    same(await balances([payee]), [10]);
-  }
-  same([await balances(["gus", "joe"]), await outboxes()], [[70, 10], []]);
+test("a match result is applied entirely, and once", async () => {
+  const { finishMatch } = await recipes();
+  await fails(finishMatch("8", "gus", "hal", "br"), "not_found");
+  same([await balances(["gus", "hal"]), await kvs.board("top/world").get("gus")], [[0, 0], undefined]);
+  const boards = [kvs.board("top/world"), await declared("top/br")];
+  await Promise.allSettled([1, 2, 3].map(() => finishMatch("8", "gus", "hal", "br")));
+  same(await balances(["gus", "hal"]), [30, 10]);
+  for (const board of boards) same((await board.get("gus"))?.score, [3]);
 });
 
-test("payments survive the kill of a node", async () => {
-  const { book, pay, recover } = await recipes();
-  const payers = Array.from({ length: 8 }, (_, n) => `trader-${n}`);
-  for (const payer of payers) await book(payer, "gift", 100);
-  const payments = payers.flatMap((payer) => ["1", "2"].map((id) => eventually(() => pay(id, payer, "bank", 30))));
-  await Promise.race(payments);
+test("each item is sold once, although a node is killed", async () => {
+  const { book, trade } = await recipes();
+  const buyers = ["ida", "joe", "kim"];
+  const stock = Array.from({ length: 8 }, (_, n) => `sword-${n}`);
+  for (const buyer of buyers) await book(buyer, "gift", 100);
+  for (const item of stock) await kvs.set("items/smith").add(item);
+  const bid = (buyer: string, item: string) =>
+    trade(`${buyer}/${item}`, "smith", buyer, item, 10).catch((error) => assert(error instanceof ConditionFailedError));
+  const trades = stock.flatMap((item) => buyers.map((buyer) => eventually(() => bid(buyer, item))));
+  await Promise.race(trades);
   await cluster.without(cluster.urls[0], "SIGKILL", async () => {
-    await Promise.all([...payments, eventually(recover)]);
-    same([await balances(["bank", ...payers]), await outboxes()], [[480, ...payers.map(() => 40)], []]);
+    await Promise.all(trades);
+    const owned = await items(buyers);
+    same([owned.flat().sort(), await items(["smith"])], [stock, [[]]]);
+    same(await balances(["smith", ...buyers]), [80, ...owned.map((it) => 100 - 10 * it.length)]);
   });
 });

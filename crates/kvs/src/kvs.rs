@@ -547,8 +547,8 @@ impl Kvs {
         Ok(self.register::<i64>(id).increment(by).await?)
     }
 
-    /// Begins a [`Transaction`] on the named feeds, sorted sets, leaderboards and registers. On a cluster their names
-    /// must share a hash tag (the part in braces), as in this example.
+    /// Begins a [`Transaction`] on the named feeds, sorted sets, leaderboards and registers. On a cluster they may be on
+    /// different nodes. A common hash tag (the part in braces) keeps them in one bucket, which is cheaper.
     ///
     /// ```
     /// # use kvs::Kvs;
