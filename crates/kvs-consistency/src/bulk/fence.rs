@@ -3,9 +3,8 @@
 //! Their writers wait, and their readers continue. A fence is a lease in the owner's memory. Correctness doesn't depend on it: the
 //! command's transaction fails if an entity has changed after all.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
@@ -18,6 +17,7 @@ use super::retry::OutageRetry;
 use crate::executor::{Executor, Transaction};
 use crate::protocol::{BuildCommand, Unchanged, Watched};
 use crate::registry::Command;
+use crate::routing::Entities as _;
 
 /// The pause between renewals, and between attempts to get a fence that another command has.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -102,11 +102,14 @@ impl Fence {
     ) -> Result<Transaction> {
         let unchanged: Unchanged =
             self.unchanged.iter().filter(|(name, _)| includes(name)).cloned().collect();
-        let first: Option<Arc<[u8]>> = unchanged.first().map(|(name, _)| name.clone());
         let transaction =
             self.executor.transaction_if(Vec::<Vec<u8>>::new(), &unchanged, options).await?;
-        let unfence = Command::Build(BuildCommand::Unfence { holder: self.holder });
-        transaction.entity(&*first.unwrap_or_default()).run::<()>(unfence).await?;
+        // The command releases the fences of one bucket.
+        let by_bucket = unchanged.iter().map(|(name, _)| (self.executor.ledger(name), name));
+        for name in BTreeMap::from_iter(by_bucket).into_values() {
+            let unfence = Command::Build(BuildCommand::Unfence { holder: self.holder });
+            transaction.entity(&**name).run::<()>(unfence).await?;
+        }
         Ok(transaction)
     }
 }

@@ -16,7 +16,7 @@ pub(crate) const BYTES_MAX: usize = 4 << 20;
 
 /// Fails if a transaction across buckets can't write this many `bytes`.
 pub(crate) fn check_bytes(bytes: usize) -> Result<()> {
-    let what = "the size in bytes of a transaction whose keys have no common hash tag";
+    let what = "the size in bytes of a transaction across buckets, which a common hash tag or database 1 avoids,";
     Ok(at_most(what, bytes, BYTES_MAX.min(transaction_bytes_max()))?)
 }
 

@@ -9,6 +9,7 @@ use futures_util::future::{join, join_all};
 use kvs_core::codec::Bytes;
 use kvs_core::env::{Background, spawn, uncancelled};
 use kvs_core::internal::two_phase::BranchId;
+use kvs_core::internal::{IMPORT_JOB, IMPORT_PREFIX, PULL_JOB};
 use kvs_core::limits::at_most;
 use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
 use tokio::runtime::Handle;
@@ -16,6 +17,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::CrossBucket;
+use crate::protocol::BuildCommand;
 use crate::protocol::branch::{Exported, Granted, Ran, Request, Step, check_bytes};
 use crate::protocol::transaction::{Unchanged, Watched, bytes};
 use crate::registry::Command;
@@ -76,7 +78,11 @@ impl CrossBucket {
             let (bucket, empty) = self.locate(name)?;
             wanted.entry(bucket).or_insert(empty).unchanged.push((bytes(name), *watched));
         }
-        let (node, options) = (self.clone(), step_options(options)?);
+        let (node, mut options) = (self.clone(), step_options(options)?);
+        // A store recognizes an import by its checkpoint, which only one branch locks.
+        if names.iter().any(|name| name.starts_with(IMPORT_PREFIX)) {
+            options.restore = options.restore.filter(|job| *job != PULL_JOB).or(Some(IMPORT_JOB));
+        }
         // A lock that is granted to a cancelled caller would block its key until the lease expires.
         let open = uncancelled(Box::pin(async move { node.lock_all(wanted, options).await })).await;
         let open = open.map_err(not_applied)?;
@@ -244,6 +250,8 @@ pub(super) struct Active {
     leases: SharedLeases,
     /// The time that all commands see. No entity that its owner has seen expire is alive at that time.
     time_ms: u64,
+    /// The bucket of the first value that a build has replaced. It becomes home, so that no intent repeats a large string.
+    swapped: Option<u32>,
     phase: Phase,
     _renewal: Background,
 }
@@ -258,6 +266,7 @@ impl Active {
             _renewal: Background::run(node.clone().renew(leases.clone())),
             leases,
             time_ms: 0,
+            swapped: None,
             phase: Phase::Running,
         }
     }
@@ -311,7 +320,12 @@ impl Active {
         {
             return Box::pin(self.copy(&other.0, name, *is_moved)).await;
         }
+        if matches!(command, Command::Build(BuildCommand::Swap { .. })) {
+            self.swapped = self.swapped.or(Some(self.branch_of(name)?.0));
+        }
         let (command, time_ms) = (Bytes(command.to_bytes()?), self.time_ms);
+        // The region would refuse a much larger command, but not as a limit of the transaction.
+        check_bytes(command.0.len())?;
         self.write(name, Step::Run { name: bytes(name), command, time_ms }).await
     }
 
@@ -320,7 +334,8 @@ impl Active {
         let (bucket, branch) = self.branch_of(name)?;
         let ran: Ran = self.step(branch, step).await?;
         self.branches.entry(bucket).and_modify(|it| it.written_bytes = ran.written_bytes);
-        check_bytes(self.branches.values().filter_map(|it| it.written_bytes).sum())?;
+        let limited = self.branches.iter().filter(|(bucket, _)| Some(**bucket) != self.swapped);
+        check_bytes(limited.filter_map(|(_, it)| it.written_bytes).sum())?;
         Ok(Answer::from_bytes(ran.answer.0))
     }
 
@@ -372,10 +387,11 @@ impl Active {
     pub(super) async fn commit(mut self) -> Result<()> {
         self.check_age()?;
         // Home's writes are stored once and need no finish, and a local home saves a round trip.
-        let written = self.branches.values().filter(|it| it.written_bytes.is_some());
-        let Some(home) =
-            written.max_by_key(|it| (self.node.region.is_here(&it.id.log.0), it.written_bytes))
-        else {
+        let written = self.branches.iter().filter(|(_, it)| it.written_bytes.is_some());
+        let Some((_, home)) = written.max_by_key(|(bucket, it)| {
+            let is_swapped = Some(**bucket) == self.swapped;
+            (is_swapped, self.node.region.is_here(&it.id.log.0), it.written_bytes)
+        }) else {
             self.step_all(self.branches.values(), Step::Confirm).await.map_err(not_applied)?;
             self.phase = Phase::Done;
             return Ok(());
