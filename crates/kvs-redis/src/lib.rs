@@ -32,14 +32,15 @@
 //! | `PARTIAL` | a multi-key command changed some keys and was rejected for others |
 //! | `UNKNOWN` | a write may have been applied, or may be applied later; read the key to find out |
 //! | `WRONGTYPE` | as in Redis: the key holds another type |
-//! | `CROSSSLOT`, `EXECABORT` | as in Redis: the transaction was rejected |
+//! | `EXECABORT` | as in Redis: the transaction was rejected |
+//! | `CROSSSLOT` | below feature level 5, a transaction's keys are in different buckets; nothing changed |
 //! | `NOAUTH`, `WRONGPASS`, `NOPERM`, `NOPROTO` | as in Redis |
 //!
 //! # Differences from Redis
 //! By default, strings are entities: the commands on one key are linearizable, and need a majority of the key's
 //! replicas. With [`RedisStrings::Ring`], strings are leaderless records, and commands that need a total order (such as
 //! `INCR` and `SET … NX`) are rejected. `RING.*` commands always use records. In database 0, `MSET` and `DEL` are
-//! atomic only on one node or with one hash tag, and pipelined commands run in order only if they share a key.
+//! atomic only on one node, in one bucket or inside `MULTI`, and pipelined commands run in order only if they share a key.
 //! Databases 1 to 15 have neither limit.
 //!
 //! Strings and records are binary-safe. Feed entries, sorted set elements and leaderboard members are UTF-8, as in the

@@ -27,8 +27,6 @@ use crate::wire::{Detail, ErrorReply, Protocol, Reply, Response};
 
 /// The name that stores the idempotency keys of transactions without keys. An entity may have it too, because those aren't data.
 pub(super) const NO_KEY: &[u8] = b"/exec";
-/// How long a batch may keep restarting because of undeclared keys.
-const RESTARTS_MAX: Duration = Duration::from_secs(3);
 /// The part of a long deadline that is left for the commit.
 pub(super) const COMMIT_TIME: Duration = Duration::from_secs(10);
 /// The delays between the attempts of a transaction.
@@ -127,15 +125,22 @@ impl Batch {
                 committed => return Ok(committed.map(drop)),
             }
         }
-        let (mut undeclared, deadline) = (BTreeSet::new(), Instant::now() + RESTARTS_MAX);
+        let (mut undeclared, started) = (BTreeSet::new(), Instant::now());
+        let (time, mut restarted) = (running_time(options), started);
         loop {
             let known = undeclared.len();
             match self.attempt(server, options, &mut undeclared, reply).await? {
+                // A single attempt that takes all the time has probably met an outage.
                 Err(error)
                     if undeclared.len() > known
                         && may_retry(&error)
-                        && Instant::now() < deadline =>
+                        && restarted.elapsed() < time =>
                 {
+                    // Each restart waits for busy keys again, so many of them need a long deadline.
+                    restarted = Instant::now();
+                    if restarted - started >= time {
+                        return Err(ErrorReply::ran_too_long(time));
+                    }
                     *reply = self.reply();
                 }
                 committed => return Ok(committed),
@@ -159,7 +164,10 @@ impl Batch {
             }
         }
         // An interruption would repeat the work of the other scripts, and monitors would see commands twice.
-        let is_inline = scripts == 1 && !server.telemetry.monitors.is_active();
+        // Across buckets every command waits for its branch, which would interrupt the script.
+        let names = self.keys.iter().map(|Bytes(key)| key).chain(&*undeclared);
+        let is_inline =
+            scripts == 1 && !server.telemetry.monitors.is_active() && !server.spans_buckets(names);
         let mut placement = if is_inline { Placement::Inline } else { Placement::Thread };
         loop {
             let committed = self.transact(server, options, undeclared, reply, &mut placement).await;

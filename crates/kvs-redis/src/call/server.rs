@@ -166,6 +166,16 @@ impl Server {
         layout.is_some_and(|layout| layout.members().len() > 1)
     }
 
+    /// Returns whether the ring has other members, and these stored `names` are in more than one of its buckets.
+    pub(crate) fn spans_buckets(&self, names: impl IntoIterator<Item = impl AsRef<[u8]>>) -> bool {
+        let layout = self.kvs.node().and_then(|node| node.layout());
+        layout.filter(|layout| layout.members().len() > 1).is_some_and(|layout| {
+            let mut buckets = names.into_iter().map(|name| layout.hashing().bucket(name.as_ref()));
+            let first = buckets.next();
+            buckets.any(|bucket| Some(bucket) != first)
+        })
+    }
+
     /// Returns the servers for a cluster client that has connected to `local_ip`, the primary first. Returns `None` without
     /// `--redis-cluster`.
     pub(crate) fn cluster_nodes(&self, local_ip: IpAddr) -> Option<Vec<ClusterNode>> {

@@ -179,7 +179,8 @@ impl<'a> Lookup<'a> {
             // Only a transaction keeps the pattern's keys from changing.
             (Some(_), Some(_)) if self.call.transaction.is_none() => {
                 return Err(ErrorReply::new(
-                    "ERR the result exceeds the limits of SORT with `*` in BY or GET; nothing was changed; use LIMIT",
+                    "ERR SORT with `*` in BY or GET exceeds the limits of a transaction; nothing was changed; use LIMIT, \
+                     or give the keys of the patterns one hash tag, or use database 1",
                 ));
             }
             (Some(prefix), Some(rest)) => {

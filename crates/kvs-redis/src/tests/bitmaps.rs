@@ -13,7 +13,7 @@ fn pick<'a>(words: &[&'a str], seed: u8) -> &'a str {
 }
 
 /// Builds a request on the strings `a` and `b`, the hash `h`, or the missing key `none`.
-fn request([kind, first, second, x, y, z]: [u8; 6]) -> String {
+pub(super) fn request([kind, first, second, x, y, z]: [u8; 6]) -> String {
     let keys = ["a", "b", "a", "b", "a", "h", "none"];
     let (key, other) = (pick(&keys, first), pick(&keys, second));
     let (start, end, written) = (pick(&OFFSETS, x), pick(&OFFSETS, y), pick(&keys[..6], first));

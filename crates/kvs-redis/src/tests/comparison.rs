@@ -88,17 +88,24 @@ impl Choices {
 pub(super) struct Servers {
     ours: Raw,
     theirs: Raw,
-    _running: (Listening, Redis),
+    _running: (Option<Listening>, Redis),
 }
 
 impl Servers {
     /// Serves `kvs` and starts Redis. If Redis isn't installed, reports the skipped test and returns `None`.
     pub(super) async fn start(kvs: Kvs) -> Option<Self> {
-        let redis = Redis::start().await?;
         let listening = start(entity_server(kvs)).await;
-        let ours = Raw::connect(&listening).await;
+        let mut servers = Self::connect(&listening).await?;
+        servers._running.0 = Some(listening);
+        Some(servers)
+    }
+
+    /// Like [`start`](Self::start), with a server that is already running.
+    pub(super) async fn connect(listening: &Listening) -> Option<Self> {
+        let redis = Redis::start().await?;
+        let ours = Raw::connect(listening).await;
         let theirs = Raw::connect_to(redis.address).await;
-        Some(Self { ours, theirs, _running: (listening, redis) })
+        Some(Self { ours, theirs, _running: (None, redis) })
     }
 
     /// Sends `requests` to both, and returns our replies and those of Redis.

@@ -105,7 +105,7 @@ fn hash_request(kind: u8, key: u8, other: u8, value: &str, number: i8) -> String
 }
 
 /// Builds an atomic multi-key request.
-fn multi_key_request(key: u8, other: u8, value: &str, kind: i8) -> String {
+pub(super) fn multi_key_request(key: u8, other: u8, value: &str, kind: i8) -> String {
     match kind.rem_euclid(7) {
         0 => format!("MSETNX {key} {value} {other} {value}"),
         1 => format!("MSETNX {key} {value} {other}"),
@@ -191,7 +191,7 @@ fn ttls_on_a_cluster_node_match_redis() {
 }
 
 /// Builds a block of requests, and returns whether a second, competing client sends it.
-fn block(kind: u8, seeds: &[(u8, u8, u8, i8)]) -> (bool, String) {
+pub(super) fn block(kind: u8, seeds: &[(u8, u8, u8, i8)]) -> (bool, String) {
     let requests = || seeds.iter().map(|seed| request(*seed) + "\r\n").collect::<String>();
     let first = seeds.first().copied().unwrap_or_default();
     let in_transaction = |also: &str, end: &str| format!("MULTI\r\n{}{also}{end}", requests());

@@ -9,6 +9,7 @@ mod boards;
 mod clients;
 mod cluster;
 mod comparison;
+mod cross_bucket;
 mod database_0;
 mod databases;
 mod diagnostics;

@@ -7,6 +7,7 @@ use kvs_core::Scan;
 use kvs_core::entity::{Rows, changelog};
 use kvs_core::testing::{LoweredLimit, SkewedClock};
 
+use super::comparison::as_in_redis;
 use super::nodes::{GROUPS, Ring};
 use super::*;
 use crate::call::Flag;
@@ -141,6 +142,31 @@ async fn the_events_of_writes_match_redis() {
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
+    ring.stop().await;
+}
+
+/// Several nodes publish these events, so their order isn't compared.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_replies_and_events_of_writes_across_buckets_match_redis() {
+    let Some(redis) = Redis::start().await else { return };
+    let ring = Ring::start::<3>().await;
+    let (mut ours, mut subscriber) = enable(ring.ports[0].address(), "EAn").await;
+    let (mut theirs, mut expected) = enable(redis.address, "EAn").await;
+    for form in ["@", "MULTI; EXISTS other; @; EXEC"] {
+        let requests = writes().map(|it| form.replace('@', it));
+        for request in ["FLUSHALL".to_owned()].into_iter().chain(requests) {
+            let request = format!("{request}; SET last v");
+            let reply = as_in_redis(ours.run(&request).await);
+            assert_eq!(reply, theirs.run(&request).await, "{request}");
+            let mut missing = expected.events_before("set last").await;
+            missing.push("0 set last".to_owned());
+            while !missing.is_empty() {
+                let event = subscriber.event().await;
+                let index = missing.iter().position(|it| *it == event);
+                missing.remove(index.unwrap_or_else(|| panic!("{request}: {event}")));
+            }
+        }
+    }
     ring.stop().await;
 }
 

@@ -137,7 +137,7 @@ async fn a_snapshot_raises_no_join_warning() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_import_changes_the_redis_keys_of_its_databases() {
     let directory = tempfile::tempdir().unwrap();
-    let [kvs, other] = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let [kvs, other] = start_two_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
     let (listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
     let _other = start(entity_server(other)).await;
     wait_for_owners(&mut raw).await;
@@ -146,8 +146,15 @@ async fn only_the_import_changes_the_redis_keys_of_its_databases() {
     let state = vec![1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 2, 0, 0, 1, 1, 0, 0, 0];
     kvs.register([IMPORT_PREFIX, b"state"].concat()).set(&kvs::Raw(state)).await.unwrap();
     send(&mut redis, 1, Action::Fence { checkpoints: Checkpoints::Reset, all_buckets: true }).await;
-    // The last command runs outside a transaction.
-    for (position, command) in (1..).zip(["SET a 1", "SET b 2", "MOVE b 1"]) {
+    // All commands but the first span buckets, and the last is too large for a transaction.
+    let commands = [
+        "SETRANGE large 5000000 x",
+        "MSET c 1 b 2",
+        "RENAME c a",
+        "MOVE b 1",
+        "RENAME large renamed",
+    ];
+    for (position, command) in (1..).zip(commands) {
         let words = command.split(' ').map(|word| Bytes(word.into())).collect();
         let write = Write { position: Some(position), database: kvs::Database::ZERO, words };
         let reply = send(&mut redis, 1, Action::Apply { writes: vec![write], skips: false }).await;
@@ -157,7 +164,10 @@ async fn only_the_import_changes_the_redis_keys_of_its_databases() {
         let reply = raw.run(request).await;
         assert!(reply.contains("import"), "{request}: {reply}");
     }
-    assert_eq!(raw.run("GET a; EXISTS b").await, bulk("1") + ":0\r\n");
+    assert_eq!(
+        raw.run("GET a; EXISTS b c large; EXISTS renamed").await,
+        bulk("1") + ":0\r\n:1\r\n"
+    );
     raw.prepare("FEED.ADD goals Saka").await;
 
     let state = vec![1, 1, 0, 0, 2, 0, 0, 0, 0, 0, 2, 0, 0, 1, 1, 0, 0, 0];
@@ -168,7 +178,7 @@ async fn only_the_import_changes_the_redis_keys_of_its_databases() {
 
     // As on a promoted standby, the state now exists without checkpoints. Neither the importer nor `--finish` blocks clients.
     let words = vec![Bytes("INCR".into()), Bytes("a".into())];
-    let writes = vec![Write { position: Some(4), database: kvs::Database::ZERO, words }];
+    let writes = vec![Write { position: Some(6), database: kvs::Database::ZERO, words }];
     let request = Request { epoch: 2, action: Action::Apply { writes, skips: false } };
     let request = request.to_bytes().unwrap();
     redis::cmd("ENTITY.REPLAY").arg(request).exec_async(&mut redis).await.unwrap_err();

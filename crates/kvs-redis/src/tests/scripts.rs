@@ -8,7 +8,7 @@ use super::comparison::Servers;
 use super::nodes::{GROUPS, start_two_nodes, wait_for_owners};
 use super::*;
 
-fn eval(script: &str, keys: &[&str]) -> String {
+pub(super) fn eval(script: &str, keys: &[&str]) -> String {
     array(&[&["EVAL", script, &keys.len().to_string()], keys].concat())
 }
 
@@ -27,7 +27,7 @@ async fn serve(server: Server) -> (Listening, Raw) {
 }
 
 /// Runs `test` on a runtime whose only worker thread runs scripts inline.
-fn with_inline_scripts(test: impl Future<Output = ()>) {
+pub(super) fn with_inline_scripts(test: impl Future<Output = ()>) {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     crate::configure_runtime(&mut builder);
     builder.worker_threads(1).enable_all().build().unwrap().block_on(test);

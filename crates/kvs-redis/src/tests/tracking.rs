@@ -207,6 +207,19 @@ async fn expiry_flushes_and_a_new_database_0_invalidate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_across_buckets_invalidates_all_its_keys() {
+    let ring = Ring::start::<3>().await;
+    let mut cache = Cache::connect(&ring.ports[0], "").await;
+    assert_eq!(cache.ask("MULTI; GET a; GET b; GET c; EXEC").await, "_ _ _");
+    Raw::connect(&ring.ports[1]).await.prepare("MSETNX a 1 b 2 c 3").await;
+    while cache.invalidated.len() < 3 && !cache.invalidated.contains(ALL) {
+        assert_eq!(cache.receive().await, None);
+    }
+    assert_eq!(cache.ask("MGET a b c").await, "1 2 3");
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cache_follows_rust_writes_on_another_node_and_is_emptied_when_a_node_is_lost() {
     let mut ring = Ring::start::<3>().await;
     let mut cache = Cache::connect(&ring.ports[0], "").await;

@@ -160,9 +160,8 @@ fn comparable(replies: String) -> Vec<String> {
     replies.lines().filter(|line| !line.starts_with('$') || *line == "$-1").map(normalize).collect()
 }
 
-/// Sends the same random requests to `kvs` and to Redis.
-async fn compare_with_redis(kvs: Kvs, count: usize) {
-    let Some(mut servers) = Servers::start(kvs).await else { return };
+/// Sends the same random requests to both servers.
+pub(super) async fn compare_with_redis(servers: &mut Servers, count: usize) {
     let requests = Requests { choices: Choices::new() };
     let seed = requests.choices.seed;
     for protocol in [2, 3] {
@@ -183,14 +182,16 @@ async fn compare_with_redis(kvs: Kvs, count: usize) {
 
 #[tokio::test]
 async fn sorted_sets_match_redis() {
-    compare_with_redis(Kvs::memory(), 1_500).await;
+    let Some(mut servers) = Servers::start(Kvs::memory()).await else { return };
+    compare_with_redis(&mut servers, 1_500).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sorted_sets_on_a_cluster_node_match_redis() {
     let directory = tempfile::tempdir().unwrap();
     let node = node_in(directory.path()).await;
-    compare_with_redis(node.clone(), 400).await;
+    let Some(mut servers) = Servers::start(node.clone()).await else { return };
+    compare_with_redis(&mut servers, 400).await;
     node.shutdown().await;
 }
 

@@ -243,6 +243,9 @@ impl ErrorReply {
     }
 }
 
+/// The way out of `CROSSSLOT`.
+const UPGRADE: &str = "this needs feature level 5, so upgrade all nodes and run `kvs ring upgrade`";
+
 impl From<DbaError> for ErrorReply {
     fn from(error: DbaError) -> Self {
         match &error {
@@ -254,15 +257,13 @@ impl From<DbaError> for ErrorReply {
             }
             DbaError::Standby => Self::with_cause("READONLY ", error).with_detail(Detail::Limit),
             DbaError::Apart { name, other } if has_database(name) || has_database(other) => {
-                Self::new(
-                    "CROSSSLOT Keys of different databases can't be changed atomically on a ring of several nodes; \
-                 nothing was changed",
-                )
+                Self::new(format!(
+                    "CROSSSLOT Keys of different databases can't be changed atomically; nothing was changed; {UPGRADE}"
+                ))
             }
             DbaError::Apart { .. } => Self::new(format!(
-                "CROSSSLOT Keys in request don't hash to the same slot: {error}; add /1 to the Redis URL to use database 1, \
-                 where any keys can be used together, or give the keys the same {{hash tag}}; to keep the URL and the existing keys, run \
-                 `kvs ring redis-database 1 --move`"
+                "CROSSSLOT Keys in request don't hash to the same slot: {error}; {UPGRADE}; until then, give the keys the same \
+                 {{hash tag}}, or add /1 to the Redis URL to use database 1"
             )),
             _ => {
                 let reply = Self::with_outcome(&error, error.outcome(), error.is_retryable());

@@ -1,10 +1,10 @@
 //! `COPY` and `MOVE`, which can reach into another database.
 //!
-//! They are atomic if one transaction can hold both keys. On a ring of several nodes two databases are usually in different
-//! buckets. Then each key gets its own transaction: both keys are locked, the copy is committed, and only then is the source
-//! deleted. A failure in between leaves the key in both databases, and never in neither.
+//! They run in one transaction on both keys. A key that is too [large] for that is built in steps, and then swapped in.
 //!
-//! A key that is too [large] for these transactions is built in steps, and then swapped in.
+//! Below feature level 5, no transaction spans the buckets of two databases. Then each key gets its own: both keys are locked,
+//! the copy is committed, and only then is the source deleted. A failure in between leaves the key in both databases, and never in
+//! neither.
 
 use futures_util::TryStreamExt;
 use kvs::entities::{self, Bytes, Entities as _, Executor, Unchanged};
@@ -68,7 +68,7 @@ struct Transfer {
     to: Vec<u8>,
     replaces: bool,
     is_moved: bool,
-    /// The conditions of the target's transaction, if the keys are in different buckets.
+    /// The conditions of the target's transaction, if each key has its own.
     unchanged: Unchanged,
 }
 
@@ -152,12 +152,13 @@ impl Transfer {
     }
 
     async fn small(&self, call: &Call, entities: &Executor) -> Result<bool, ErrorReply> {
-        let transaction =
-            match entities.transaction([self.from.clone(), self.to.clone()], &call.options()).await
-            {
-                Err(DbaError::Apart { .. }) => return self.across_buckets(call, entities).await,
-                begun => begun?,
-            };
+        let transaction = match entities
+            .transaction([self.from.clone(), self.to.clone()], &call.options())
+            .await
+        {
+            Err(DbaError::Apart { .. }) => return self.in_two_transactions(call, entities).await,
+            begun => begun?,
+        };
         let is_done = self.within(&transaction).await?;
         transaction.commit().await?;
         Ok(is_done)
@@ -174,12 +175,12 @@ impl Transfer {
         }
         let is_done = build.is_some();
         let moved_from = (is_done && self.is_moved).then(|| from.clone());
-        if !matches!(
-            fence.transaction(|_| true, &options).await.map(drop),
-            Err(DbaError::Apart { .. })
-        ) {
-            let swap = build.map(|build| Swap { moved_from, ..build.into() });
-            return large::commit(&fence, swap, &options).await.map(|()| is_done);
+        match fence.transaction(|_| true, &options).await {
+            Err(DbaError::Apart { .. }) => {}
+            begun => {
+                let swap = build.map(|build| Swap { moved_from, ..build.into() });
+                return large::commit(begun?, swap).await.map(|()| is_done);
+            }
         }
         fence.renew().await?;
         let target = fence.transaction(|name| name == to, &options).await?;
@@ -206,7 +207,12 @@ impl Transfer {
             && transaction.put_in_place(&self.from, &*self.to, self.is_moved).await?)
     }
 
-    async fn across_buckets(&self, call: &Call, entities: &Executor) -> Result<bool, ErrorReply> {
+    /// Transfers the key between two buckets below feature level 5.
+    async fn in_two_transactions(
+        &self,
+        call: &Call,
+        entities: &Executor,
+    ) -> Result<bool, ErrorReply> {
         let (from, to, options) = (&*self.from, &*self.to, call.options());
         let lock_source = || entities.transaction([from.to_vec()], &options);
         let lock_target = || entities.transaction_if([to.to_vec()], &self.unchanged, &options);
@@ -343,7 +349,7 @@ mod tests {
         entities.register::<Raw>("to").set(&value).await.unwrap();
         entities.remove(b"to".as_slice(), &call.options()).await.unwrap();
 
-        assert!(late.across_buckets(&call, entities).await.is_err());
+        assert!(late.in_two_transactions(&call, entities).await.is_err());
         assert_eq!(entities.type_of("to").await.unwrap(), None);
     }
 }

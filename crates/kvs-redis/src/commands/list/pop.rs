@@ -3,7 +3,8 @@
 use std::slice;
 use std::time::Duration;
 
-use kvs::entities::{Entities as _, Executor};
+use kvs::cluster::Level;
+use kvs::entities::Executor;
 use kvs::{CallOptions, DbaError, End, List};
 
 use super::{GROUP, end_of, list, pop_event, push_event};
@@ -173,8 +174,11 @@ impl Pop for Move {
 async fn move_or_wait(call: &mut Call, request: Request) -> CommandResult {
     let (movement, source, timeout) = Move::parse(request)?;
     let mut reply = None;
-    if call.entities().ledger(&source) != call.entities().ledger(&movement.destination) {
-        // Keys of different buckets get their error now, and not when an element arrives.
+    let names = || [&source, &movement.destination].map(|key| call.database.qualify(key));
+    if call.server.kvs.node().is_some_and(|node| !node.has_level(Level::V5))
+        && call.server.spans_buckets(names())
+    {
+        // The keys get their `CROSSSLOT` now, and not when an element arrives.
         reply = movement.pop(call, &source, call.options()).await?;
     }
     if reply.is_none() {

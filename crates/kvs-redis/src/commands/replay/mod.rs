@@ -2,6 +2,7 @@
 //!
 //! Each bucket in use has a [`Checkpoint`], an unlisted register with the position of the bucket's last write. The receiving node groups
 //! the writes by bucket, and each owner commits its group together with the checkpoint. A single node needs only one group.
+//! A write on several buckets is a group of its own, which runs after all earlier writes and before all later ones.
 //!
 //! A write that no such transaction can hold runs separately, while its checkpoint is marked as uncertain. If the mark stays, the
 //! importer loads a new snapshot.
@@ -217,7 +218,7 @@ impl Replay<'_> {
                 groups.entry(0).or_default().push(routed);
             } else if spans_buckets || spans_databases {
                 self.apply_groups(mem::take(&mut groups)).await?;
-                self.apply_separately(&routed).await?;
+                self.apply_group(vec![routed]).await?;
             } else {
                 groups.entry(bucket).or_default().push(routed);
             }
@@ -287,7 +288,7 @@ impl Replay<'_> {
         reply.error().cloned().map_or(Ok(reply), Err)
     }
 
-    /// Applies a write outside a transaction, where it may be large or use two databases.
+    /// Applies a write outside a transaction, where it may be large or have any number of keys.
     async fn apply_separately(&self, routed: &Routed) -> Result<(), Halt> {
         let (call, write, number) = (self.call, &routed.write, routed.checkpoint);
         let before = match Checkpoint::read(call, number).await? {
@@ -311,7 +312,7 @@ impl Replay<'_> {
             Err(error) if is_temporary(&error) => Err(error.into()),
             Err(error) if error.code() == ErrorCode::CrossSlot => self.refuse(
                 write,
-                "its keys are in different buckets of database 0; run `kvs ring redis-database 1` before the import, or import with --db 1",
+                "its keys are in different buckets, which needs feature level 5; run `kvs ring upgrade`, or import with --db 1",
             ),
             Err(error) => self.refuse(write, error.text()),
         };

@@ -1,6 +1,7 @@
-//! Makes `MSET`, `MGET`, `DEL` and `EXISTS` atomic in database 0, where a transaction can hold their keys.
+//! Makes `MSET`, `MGET`, `DEL` and `EXISTS` atomic in database 0: on one node, or if their keys are in one bucket.
+//!
+//! They never use two-phase commit, which would make them slower, and dependent on all their buckets at once.
 
-use kvs::cluster::group;
 use kvs::limits::{transaction_bytes_max, transaction_ops_max};
 use kvs_frontend::port::RedisStrings;
 
@@ -22,9 +23,7 @@ pub(super) fn is_possible(command: &Command, call: &Call, request: &Request) -> 
     }
     // After `READONLY`, a read must not need the owner.
     let reads_replica = call.session.is_some() && command.has(Flag::ReadOnly);
-    let mut tags = command.keys(request).map(|key| group(key).unwrap_or(key.as_slice()));
-    let first = tags.next();
-    !reads_replica && tags.all(|tag| Some(tag) == first)
+    !reads_replica && !call.server.spans_buckets(command.keys(request))
 }
 
 /// Runs `request` in a transaction. Returns `None`, and changes nothing, if no transaction can hold it.
@@ -37,7 +36,7 @@ pub(super) async fn try_transaction(call: &Call, request: Request) -> Option<Res
 }
 
 fn exceeds_transaction(error: &ErrorReply) -> bool {
-    // A node may have joined, or the ring may ignore hash tags.
+    // A node may have joined.
     error.code() == ErrorCode::CrossSlot
         || matches!(error.detail(), Detail::TooLarge | Detail::RepliesTooLarge | Detail::RanTooLong)
 }

@@ -9,6 +9,7 @@ use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::{Call, Command, Group, KeyFlag, key, run};
 use crate::commands::util::args::{args, integer};
+use crate::commands::util::large::{self, Built, run_any_size};
 use crate::wire::{CommandResult, ErrorReply, Request, decimal, is};
 
 /// The largest bit offset that Redis accepts. Writes have a lower limit: that of a string's length.
@@ -123,7 +124,31 @@ async fn bitpos(call: &mut Call, mut request: Request) -> CommandResult {
 }
 
 /// `BITOP AND|OR|XOR|NOT destination key [key …]`
-async fn bitop(call: &mut Call, mut request: Request) -> CommandResult {
+async fn bitop(call: &mut Call, request: Request) -> CommandResult {
+    let (destination, result) = combine_and_reply(call, request).await?;
+    let (destination, is_empty) = (register(call, destination), result.is_empty());
+    set_or_overwrite(&destination, &Raw(result), Condition::Always, Expiry::Never).await?;
+    if is_empty {
+        destination.delete().await?;
+    }
+    Ok(())
+}
+
+async fn bitop_large(call: &mut Call, request: Request) -> Built {
+    let (destination, result) = combine_and_reply(call, request).await?;
+    large::check_destination(call, &destination).await?;
+    let build = call.entities().build(&*destination).await?;
+    if !result.is_empty() {
+        build.executor().register(destination).set(&Raw(result)).await?;
+    }
+    Ok(Some(build.into()))
+}
+
+/// Writes the reply of `BITOP`, reports its events, and returns its destination and its result.
+async fn combine_and_reply(
+    call: &mut Call,
+    mut request: Request,
+) -> Result<(Vec<u8>, Vec<u8>), ErrorReply> {
     let sources = request.split_off(request.len().min(3));
     let [_, operation, destination] = args(request, "bitop")?;
     let operation = operation.to_ascii_uppercase();
@@ -153,13 +178,8 @@ async fn bitop(call: &mut Call, mut request: Request) -> CommandResult {
     }
     result.resize(length, 0);
     call.events_of(&destination).storing("set", length as u64).await;
-    let destination = register(call, destination);
-    set_or_overwrite(&destination, &Raw(result), Condition::Always, Expiry::Never).await?;
-    if length == 0 {
-        destination.delete().await?;
-    }
     call.reply.count(length as u64);
-    Ok(())
+    Ok((destination, result))
 }
 
 /// Combines two strings with an operation that leaves a byte unchanged if the other one is 0.
@@ -268,7 +288,8 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("BITFIELD_RO", -2, "key [GET type offset…]", "Reads integers at bit offsets.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(bitfield)),
         Command::new("BITOP", -4, "operation destination key…", "Combines strings with AND, OR, XOR or NOT, and stores the result.",
-            &[Write, DenyOom, Ordered, Atomic], &[key(2, &[OW, Update]), key(3, &[RO, Access]).range(-1, 1)], run!(bitop)),
+            &[Write, DenyOom, Ordered, OwnTransactions], &[key(2, &[OW, Update]), key(3, &[RO, Access]).range(-1, 1)],
+            run_any_size!(bitop, bitop_large)),
         Command::new("BITPOS", -3, "key bit [start [end [BYTE|BIT]]]", "Returns the offset of the first set or clear bit.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(bitpos)),
         Command::new("GETBIT", 3, "key offset", "Returns a bit.",

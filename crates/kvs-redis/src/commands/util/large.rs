@@ -7,7 +7,7 @@
 use futures_util::future::BoxFuture;
 use kvs::entities::Executor;
 use kvs::internal::{Build, Fence, discard};
-use kvs::{CallOptions, DbaError, Expiry};
+use kvs::{DbaError, Expiry, Transaction};
 use kvs_transfer::rdb::RedisType;
 use tokio::sync::SemaphorePermit;
 
@@ -41,7 +41,7 @@ pub(crate) struct Swap {
     pub(crate) build: Build,
     /// `None` keeps the TTL of a copy's source.
     pub(crate) expiry: Option<Expiry>,
-    /// The key to delete in the same log entry.
+    /// The key to delete in the same transaction.
     pub(crate) moved_from: Option<Vec<u8>>,
 }
 
@@ -84,13 +84,17 @@ async fn run(call: &mut Call, request: Request, build: Builder) -> CommandResult
         (call.server.clone(), call.entities().clone(), call.options());
     // The local replica may lack the last writes before the fence.
     call.session = None;
+    let keys = Vec::from_iter(server.commands.keys(&request).cloned());
+    // The swap locks all keys too. If they are in too many buckets, the build would be wasted.
+    if let Err(error @ DbaError::Limit(_)) = entities.transaction(keys.clone(), &options).await {
+        return Err(error.into());
+    }
     let mut attempts = 1;
     loop {
         let attempt = async {
-            let keys = server.commands.keys(&request).cloned().collect();
-            let (_slot, fence) = begin(&server, &entities, keys).await?;
+            let (_slot, fence) = begin(&server, &entities, keys.clone()).await?;
             let swap = fence.during(build(call, request.clone())).await?;
-            commit(&fence, swap, &options).await
+            commit(fence.transaction(|_| true, &options).await?, swap).await
         };
         match attempt.await {
             Err(error) if error.detail() == Detail::Conflict && attempts < ATTEMPTS => {
@@ -112,13 +116,8 @@ pub(crate) async fn begin<'a>(
     Ok((slot, entities.fence(keys.into_iter().collect(), server.env.random.next_u64()).await?))
 }
 
-/// Swaps in the result, if there is one, and releases the fences.
-pub(crate) async fn commit(
-    fence: &Fence,
-    swap: Option<Swap>,
-    options: &CallOptions,
-) -> CommandResult {
-    let transaction = fence.transaction(|_| true, options).await?;
+/// Swaps in the result, if there is one, and commits the [transaction](Fence::transaction) that releases the fences.
+pub(crate) async fn commit(transaction: Transaction, swap: Option<Swap>) -> CommandResult {
     if let Some(Swap { build, expiry, moved_from }) = swap {
         build.swap(&transaction, expiry).await?;
         if let Some(source) = moved_from {

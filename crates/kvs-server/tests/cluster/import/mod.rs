@@ -289,15 +289,15 @@ fn commands_across_databases_and_buckets_are_applied_or_named() {
     assert_contains(&node.run(&["import", "--verify", &url]), &["3 keys equal"]);
 
     redis.run("RENAME from target; INCR later");
-    assert_contains(&importer.exit(false), &["cannot apply RENAME \"from\"", "--db 1"]);
+    wait_for_key(node, "later");
     let library = "#!lua name=library\nredis.register_function('f', function() end)";
     redis::cmd("FUNCTION").arg("LOAD").arg(library).exec(&mut connect(redis.address)).unwrap();
+    assert_contains(&importer.exit(false), &["cannot apply FUNCTION"]);
     let importer = follow(node, &url, &["--skip-unsupported"]);
     importer.wait_for("skipped FUNCTION");
     assert_contains(&node.redis("SELECT 2\r\nINCR a"), &["follows a Redis server"]);
-    importer.signal("-INT");
-    assert_contains(&importer.exit(false), &["2 skipped", "3 keys equal, 2 different"]);
-    node.redis("SELECT 2\r\nINCR a\r\nEXPIRE c 3600");
+    assert_contains(&importer.finish(), &["1 skipped", "4 keys equal"]);
+    node.redis("RENAME target from\r\nSELECT 2\r\nINCR a\r\nEXPIRE c 3600");
     let differences = [
         "only in kvs: \"from\"",
         "missing in kvs: \"target\"",
