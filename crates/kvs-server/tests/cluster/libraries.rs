@@ -37,7 +37,37 @@ fn job_queues_and_locks_run_unchanged_in_a_database_of_three_nodes() {
     let cluster = Cluster::start(3, &["--buckets", "64"]);
     let urls: Vec<_> =
         cluster.resp_addrs().iter().map(|node| format!("redis://{node}/1")).collect();
-    assert_eq!(run_all(&Path::new(PROGRAMS).join("databases"), &libraries, &urls), 3);
+    assert_eq!(run_all(&Path::new(PROGRAMS).join("databases"), &libraries, &urls), 4);
+}
+
+#[test]
+fn caches_and_job_queues_run_unchanged_in_database_0_of_three_nodes() {
+    run_in_database_0(&[
+        "aiocache.py",
+        "cache-manager.mjs",
+        "django.py",
+        "keyv.mjs",
+        "databases/bullmq.mjs",
+        "databases/celery.py",
+        "databases/rq.py",
+    ]);
+}
+
+#[test]
+#[ignore = "`cargo xtask test --thorough` installs Sidekiq for it"]
+fn sidekiq_runs_unchanged_in_database_0_of_three_nodes() {
+    run_in_database_0(&["ruby/sidekiq.rb"]);
+}
+
+/// Runs each of `programs` against one node of a ring with the default number of buckets.
+fn run_in_database_0(programs: &[&str]) {
+    let Some(libraries) = libraries() else { return };
+    let cluster = Cluster::start(3, &["--buckets", "1024"]);
+    for (program, node) in programs.iter().zip(cluster.resp_addrs().iter().cycle()) {
+        eprintln!("running {program}");
+        let mut command = command(&Path::new(PROGRAMS).join(program), &libraries).unwrap();
+        Script::start(command.env("REDIS_URL", format!("redis://{node}"))).finish();
+    }
 }
 
 #[test]
