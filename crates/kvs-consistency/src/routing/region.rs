@@ -1,6 +1,6 @@
 //! Routing through a `kvs-sharding` region, which delivers each message to its entity's owner.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
@@ -49,19 +49,20 @@ pub struct EntityHandler {
     store: Arc<dyn EntityStore>,
     env: Env,
     leases: Arc<Leases>,
-    cross_bucket: Option<Arc<CrossBucket>>,
+    /// Weak, because its region refers to the node that holds this handler.
+    cross_bucket: Weak<CrossBucket>,
 }
 
 impl EntityHandler {
     /// Creates a handler that runs commands on `store`.
     pub fn new(store: Arc<dyn EntityStore>, env: Env) -> Self {
-        Self { store, env, leases: Arc::default(), cross_bucket: None }
+        Self { store, env, leases: Arc::default(), cross_bucket: Weak::new() }
     }
 
     /// Lets the transactions of clients span buckets. See [`NodeEntities::with_cross_bucket`](crate::NodeEntities::with_cross_bucket)
     /// for an example.
     pub fn with_cross_bucket(self, cross_bucket: Option<Arc<CrossBucket>>) -> Self {
-        Self { cross_bucket, ..self }
+        Self { cross_bucket: cross_bucket.map_or_else(Weak::new, |it| Arc::downgrade(&it)), ..self }
     }
 
     /// Runs a command outside of the mailbox, so that the next message can start while it waits.
@@ -100,7 +101,7 @@ impl EntityHandler {
         let is_release = matches!(command, LeaseCommand::Release { .. });
         let started = self.leases.start(store, name, command, digest, &options, &self.env).await;
         let is_apart = matches!(started, Err(Failure::Dba(DbaError::Apart { .. })));
-        match &self.cross_bucket {
+        match self.cross_bucket.upgrade() {
             Some(node) if (is_apart || is_release) && may_span_buckets(store) => {
                 Ok((Box::pin(node.serve_client(name, decode()?, digest, &options)).await?, None))
             }
