@@ -39,7 +39,7 @@ pub(crate) enum Request {
     /// Asks the home `id` whether the intent of `branch` counts. Reply: `bool`, or `None` while the transaction may still commit.
     Resolve { id: u64, branch: u64 },
     /// Locks, runs and prepares a part at the transaction's time, without a lease. Reply: [`PreparedPart`] or [`Setback`].
-    Part { part: Part, home: BranchId, time_ms: u64, patience: Duration },
+    Part { part: Part, home: BranchId, intents: usize, time_ms: u64, patience: Duration },
 }
 
 /// All that a transaction does in one bucket, if its steps don't depend on each other's results.
@@ -84,8 +84,8 @@ pub(crate) enum Step {
     Discard,
     /// Confirms the reads of a transaction without writes, and ends the lease. Reply: `()`.
     Confirm,
-    /// Replaces the lease with an intent. Reply: `()`.
-    Prepare { home: BranchId, time_ms: u64 },
+    /// Replaces the lease with one of the transaction's `intents`. Reply: `()`.
+    Prepare { home: BranchId, intents: usize, time_ms: u64 },
     /// Commits home's writes with the decision, and ends the lease. Reply: `()`.
     Decide { branches: Vec<BranchId> },
     /// Reads the source of a copy or a rename. Reply: [`Exported`].
@@ -139,8 +139,13 @@ mod tests {
             Request::Lock { names: vec![name()], unchanged: vec![(name(), watched)], waits: true };
         let part =
             Part { names: vec![name()], port: "p".to_owned(), steps: name(), ..Part::default() };
-        let part =
-            Request::Part { part, home: home.clone(), time_ms, patience: Duration::from_secs(2) };
+        let part = Request::Part {
+            part,
+            home: home.clone(),
+            intents: 3,
+            time_ms,
+            patience: Duration::from_secs(2),
+        };
         for (request, expected) in [
             (lock, &b"\0\x01\x01n\x01\x01n\x08\x01\x01"[..]),
             (
@@ -150,7 +155,10 @@ mod tests {
             (step(Step::Extend { name: name() }), b"\x01\x07\x01\x01n"),
             (step(Step::Discard), b"\x01\x07\x02"),
             (step(Step::Confirm), b"\x01\x07\x03"),
-            (step(Step::Prepare { home: home.clone(), time_ms }), b"\x01\x07\x04\x01n\x07\x09"),
+            (
+                step(Step::Prepare { home: home.clone(), intents: 2, time_ms }),
+                b"\x01\x07\x04\x01n\x07\x02\x09",
+            ),
             (step(Step::Decide { branches: vec![home] }), b"\x01\x07\x05\x01\x01n\x07"),
             (step(Step::Export { name: name(), time_ms }), b"\x01\x07\x06\x01n\x09"),
             (
@@ -173,7 +181,7 @@ mod tests {
             (Request::Release { id }, b"\x03\x07"),
             (Request::Finish { id, commits: true }, b"\x04\x07\x01"),
             (Request::Resolve { id, branch: 8 }, b"\x05\x07\x08"),
-            (part, b"\x06\x01\x01n\0\0\x01p\x01n\x01n\x07\x09\x02\0"),
+            (part, b"\x06\x01\x01n\0\0\x01p\x01n\x01n\x07\x03\x09\x02\0"),
         ] {
             assert_eq!(request.to_bytes().unwrap(), [&[1, 1], expected].concat(), "{request:?}");
         }

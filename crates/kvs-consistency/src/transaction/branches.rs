@@ -244,8 +244,8 @@ impl Branches {
             }
             Step::Discard => return transaction.discard_writes().await.map(Answer::value),
             Step::Confirm => end().await?.submit(store, Vec::new(), env).await?,
-            Step::Prepare { home, time_ms } => {
-                end().await?.prepare(store, branch, home, time_ms, env).await?
+            Step::Prepare { home, intents, time_ms } => {
+                end().await?.prepare(store, branch, home, intents, time_ms, env).await?
             }
             Step::Decide { branches } => {
                 let decision = Decision { branches }.to_bytes()?;
@@ -270,9 +270,13 @@ impl Branches {
         let (store, key) = (&*self.store, Intent::key(branch.id));
         let turn = self.two_phase()?.begin_resolution(branch, options).await?;
         let delete = vec![(branch.log(), Batch::new().delete(key.clone()))];
-        let Some(intent) = self.read::<Intent>(&turn, key).await?.filter(|_| commits) else {
+        let Some(intent) = self.read::<Intent>(&turn, key).await? else {
             return store.transactions().submit_all(turn, delete, Vec::new()).await;
         };
+        if !commits {
+            let abort = vec![(branch.log(), Intent::abort(branch.id))];
+            return store.transactions().submit_all(turn, abort, Vec::new()).await;
+        }
         let rows = store.transactions().rows_at(intent.time_ms);
         let mut writes = FinishedWrites::of_intent(store, intent);
         writes.add_log_writes(store, &rows, delete, &self.env).await?;

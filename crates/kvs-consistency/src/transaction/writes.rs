@@ -64,7 +64,13 @@ impl FinishedWrites {
     }
 
     /// Converts the writes of a branch that has locked `names`.
-    pub(super) fn into_intent(self, mut names: Names, home: BranchId, time_ms: u64) -> Intent {
+    pub(super) fn into_intent(
+        self,
+        mut names: Names,
+        home: BranchId,
+        intents: usize,
+        time_ms: u64,
+    ) -> Intent {
         let mut entities = Vec::with_capacity(names.len());
         for (name, batch) in self.batches {
             names.remove(&name);
@@ -72,7 +78,7 @@ impl FinishedWrites {
         }
         entities.extend(names.iter().map(|name| Prepared::new(name, false, Batch::new())));
         let events = self.recorder.map(|mut recorder| recorder.take_events()).unwrap_or_default();
-        Intent { home, time_ms, entities, events }
+        Intent { home, intents, time_ms, entities, events }
     }
 
     /// The inverse of [`into_intent`](Self::into_intent).

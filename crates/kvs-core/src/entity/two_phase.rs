@@ -11,7 +11,8 @@
 //! └────┴──────────────────────┘
 //! ```
 //!
-//! An intent counts if, and only if, a decision names its branch.
+//! An intent counts if, and only if, a decision names its branch. An [abort](Intent::abort) is marked in the log, so that its readers
+//! can tell it from a finish that applies the rows.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +46,8 @@ pub struct BranchId {
 pub struct Intent {
     /// Where the decision is.
     pub home: BranchId,
+    /// The number of the transaction's intents. While all of them exist, no branch has applied its rows.
+    pub intents: usize,
     /// The time that the transaction's commands saw, in milliseconds since 1970 UTC.
     pub time_ms: u64,
     /// All entities of the branch, including those that it only read.
@@ -75,6 +78,17 @@ impl Intent {
     /// Returns the clustering key of the intent of the branch `id`.
     pub fn key(id: u64) -> Vec<u8> {
         [&[INTENTS][..], &id.to_be_bytes()].concat()
+    }
+
+    /// Returns the writes that discard the intent of the branch `id`. The mark is the delete of a decision with that id, which
+    /// never exists.
+    pub fn abort(id: u64) -> Batch {
+        Batch::new().delete(Self::key(id)).delete(Decision::key(id))
+    }
+
+    /// Returns whether `rows`, which delete the intent of the branch `id`, [discard](Self::abort) it.
+    pub fn is_aborted(id: u64, rows: &[Row]) -> bool {
+        rows.contains(&Row::Decision(id, None))
     }
 }
 
@@ -195,12 +209,14 @@ mod tests {
         let writes = Batch::new().put("p", "v").delete("d");
         let intent = Intent {
             home: branch.clone(),
+            intents: 2,
             time_ms: 9,
             entities: vec![Prepared::new(b"n", true, writes.clone())],
             events: vec![(Bytes(b"n".to_vec()), "e".to_owned())],
         };
         assert_eq!(intent.entities[0].writes(), writes.folded());
-        let bytes = b"\x01\x01\x01l\x07\x09\x01\x01n\x01\x02\x01p\x01\x01v\x01d\0\x01\x01n\x01e";
+        let bytes =
+            b"\x01\x01\x01l\x07\x02\x09\x01\x01n\x01\x02\x01p\x01\x01v\x01d\0\x01\x01n\x01e";
         assert_eq!(intent.to_bytes().unwrap(), bytes);
         let row = Row::decode(&log, b"\xf4\0\0\0\0\0\0\x01\x02", Some(bytes)).unwrap();
         assert_eq!(row, Some(Row::Intent(258, Some(intent))));

@@ -181,7 +181,13 @@ async fn a_snapshot_has_the_rows_of_the_intents_whose_decisions_it_has() {
     // Half of the homes come before their branches, and half after.
     for ((name, home), id) in names.iter().zip(names.iter().rev()).zip(0..) {
         let entities = vec![Prepared::new(name.as_bytes(), false, Batch::new().put([0x10], "new"))];
-        let intent = Intent { home: branch(home, 100 + id), time_ms: 0, entities, events: vec![] };
+        let intent = Intent {
+            home: branch(home, 100 + id),
+            intents: 1,
+            time_ms: 0,
+            entities,
+            events: vec![],
+        };
         write_log(&machines, name, Intent::key(id), intent.to_bytes().unwrap()).await;
         if id % 2 == 0 {
             let decision = Decision { branches: vec![branch(name, id)] }.to_bytes().unwrap();

@@ -400,7 +400,8 @@ impl Active {
         let ids = Vec::from_iter(others.iter().map(|it| it.id.clone()));
 
         self.phase = Phase::Preparing(home.id.clone());
-        let prepare = Step::Prepare { home: home.id.clone(), time_ms: self.time_ms };
+        let prepare =
+            Step::Prepare { home: home.id.clone(), intents: ids.len(), time_ms: self.time_ms };
         self.step_all(others.into_iter(), prepare).await.map_err(not_applied)?;
 
         self.phase = Phase::Deciding(home.id.clone());

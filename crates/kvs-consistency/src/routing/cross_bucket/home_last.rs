@@ -168,6 +168,7 @@ impl CrossBucket {
         own: BranchId,
         part: Part,
         home: BranchId,
+        intents: usize,
         (time_ms, patience): (u64, Duration),
         options: &CallOptions,
     ) -> Attempted<PreparedPart> {
@@ -186,7 +187,7 @@ impl CrossBucket {
         let written_bytes = transaction.written_bytes().await.unwrap_or(0);
         check_bytes(written_bytes)?;
         self.branches
-            .run_step(&transaction, &own, Step::Prepare { home, time_ms }, &[], options)
+            .run_step(&transaction, &own, Step::Prepare { home, intents, time_ms }, &[], options)
             .await?;
         Ok(Ok(PreparedPart { id: own.id, results, written_bytes }))
     }
@@ -221,8 +222,13 @@ impl Intents {
         let (at_once, patience) =
             if is_concurrent { (parts.len(), TRY_MAX) } else { (1, patience) };
         let prepare = async |part: &Part| {
-            let request =
-                Request::Part { part: part.clone(), home: home.clone(), time_ms, patience };
+            let request = Request::Part {
+                part: part.clone(),
+                home: home.clone(),
+                intents: parts.len(),
+                time_ms,
+                patience,
+            };
             let log = node.log_of_part(part)?;
             let reply: Result<PreparedPart, Setback> = node.ask(&log, request, options).await?;
             Ok(reply.map(|prepared| (log, prepared)))

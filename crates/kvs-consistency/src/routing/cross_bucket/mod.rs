@@ -125,9 +125,9 @@ impl CrossBucket {
             Request::Resolve { id, branch: asking } => {
                 branches.verdict(&branch(id), asking, options).await.map(Answer::value)
             }
-            Request::Part { part, home, time_ms, patience } => {
+            Request::Part { part, home, intents, time_ms, patience } => {
                 let own = branch(branches.new_id());
-                Box::pin(self.prepare_part(own, part, home, (time_ms, patience), options))
+                Box::pin(self.prepare_part(own, part, home, intents, (time_ms, patience), options))
                     .await
                     .map(Answer::value)
             }

@@ -355,6 +355,7 @@ impl Open {
         store: &dyn EntityStore,
         branch: &BranchId,
         home: BranchId,
+        intents: usize,
         time_ms: u64,
         env: &Env,
     ) -> Result<Submitted> {
@@ -364,7 +365,7 @@ impl Open {
         // A search that begins after the decision must find these keys dirty, even before the finish.
         let mut log_writes = changelog::writes_for(store, &writes.logged, env).await?;
         let frees_space = writes.batches.iter().all(|(_, batch)| batch.makes_room());
-        let intent = writes.into_intent(names, home, time_ms).to_bytes()?;
+        let intent = writes.into_intent(names, home, intents, time_ms).to_bytes()?;
         let row = Batch::new().put(Intent::key(branch.id), intent);
         let row = if frees_space { row.making_room() } else { row };
         log_writes.insert(0, (branch.log(), row));

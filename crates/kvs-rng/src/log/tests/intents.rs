@@ -46,7 +46,8 @@ async fn write_log(
 
 async fn prepare(store: &dyn EntityStore) -> Result<(), DbaError> {
     let entities = vec![Prepared::new(NAME.as_bytes(), false, counter(9))];
-    let intent = Intent { home: branch(store), time_ms: 0, entities, events: Vec::new() };
+    let intent =
+        Intent { home: branch(store), intents: 1, time_ms: 0, entities, events: Vec::new() };
     write_log(store, Intent::key(ID), intent).await
 }
 
