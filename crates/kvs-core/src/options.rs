@@ -64,8 +64,8 @@ pub struct CallOptions {
     /// Whether a write to a [fenced](crate::DbaError::Fenced) entity fails at once, because the caller does the waiting.
     #[doc(hidden)]
     pub fails_if_fenced: bool,
-    /// Whether the caller of a transaction does its work in another way if the transaction is refused. A single node then
-    /// doesn't warn that a transaction on unrelated keys would fail on a larger ring.
+    /// Whether the caller of a transaction does its work in another way if the transaction is refused. A ring then
+    /// refuses keys of several buckets instead of using two-phase commit, unless one node is their only replica.
     ///
     /// ```
     /// let mut options = kvs_core::CallOptions::default();

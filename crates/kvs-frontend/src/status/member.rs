@@ -143,7 +143,6 @@ impl Node for Member {
             let disks = disks.iter().map(|(id, disk)| (*id, MemberDisk::new(node, disk))).collect();
             let problems =
                 problems.iter().map(ToString::to_string).chain(self.loading_warning()).collect();
-            let join_warning = node.logs().join_warning().map(str::to_owned);
             let Some(layout) = node.layout() else { return Value::Null };
             let backups = self.1.last_seen();
             json!(RingStatus {
@@ -151,7 +150,6 @@ impl Node for Member {
                 jobs: jobs::running(&layout, backups),
                 databases: jobs::restricted(layout.states()),
                 entities,
-                join_warning,
                 problems,
                 standby: self.1.is_standby(),
                 ..ring(&status, &releases, &disks, &blockers)

@@ -24,7 +24,7 @@ pub struct RingPlan {
     pub bytes: Option<u64>,
     /// The effect on each member.
     pub members: Vec<MemberPlan>,
-    /// A warning if the reporting node has run transactions that fail on a ring of several nodes.
+    /// Set only by release 0.1.2, if the node has run transactions that fail there on a ring of several nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub join_warning: Option<String>,
 }
@@ -83,7 +83,7 @@ impl RingPlan {
             copies: forecast.copies,
             bytes,
             members: members.collect(),
-            join_warning: node.logs().join_warning().map(str::to_owned),
+            join_warning: None,
         })
     }
 }

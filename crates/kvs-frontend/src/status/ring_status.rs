@@ -75,7 +75,7 @@ pub struct RingStatus {
     /// A warning about the ring's configuration, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    /// A warning if the reporting node has run transactions that fail on a ring of several nodes.
+    /// Set only by release 0.1.2, if the node has run transactions that fail there on a ring of several nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub join_warning: Option<String>,
     /// The number of buckets that keys are hashed into.

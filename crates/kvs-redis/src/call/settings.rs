@@ -206,7 +206,6 @@ impl Server {
         self.messaging.key_events.set_classes(flags.write_classes());
         if has_new_database || settings.phase == MovePhase::Draining {
             self.drain(settings.database).await;
-            self.kvs.node().inspect(|node| node.logs().clear_join_warning());
         }
         let topics = [(Topic::Commands, notifications::LETTERS), (Topic::Expiries, "x")];
         let topics =

@@ -507,22 +507,6 @@ async fn a_move_that_would_harm_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_transactions_that_a_join_would_break_cause_a_warning() {
-    let ring = Ring::start::<1>().await;
-    let mut raw = Raw::connect(&ring.ports[0]).await;
-    let warns = async |raw: &mut Raw| raw.run("RING.PLAN JOIN").await.contains("CROSSSLOT");
-    raw.prepare("MSET a 1 b 1 c 1 d 1; MULTI; INCR {t}a; INCR {t}b; EXEC").await;
-    raw.prepare(&format!("SELECT 2; {UNRELATED_KEYS}; SELECT 0")).await;
-    assert!(!warns(&mut raw).await);
-    raw.prepare(r#"EVAL "return redis.call('MGET', 'b', 'c', 'd')" 1 a"#).await;
-    assert!(warns(&mut raw).await);
-    move_keys(&ring.ports[0]).await;
-    raw.prepare(UNRELATED_KEYS).await;
-    assert!(!warns(&mut raw).await);
-    ring.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn restored_settings_apply_without_a_poll() {
     let mut ring = Ring::start::<1>().await;
     ring.ports[0].tasks.clear();

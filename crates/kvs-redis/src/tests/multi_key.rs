@@ -46,7 +46,6 @@ async fn assert_atomic(writer: &Listening, reader: &Listening, prefix: &str) {
 async fn commands_on_any_keys_are_atomic_on_one_node() {
     let ring = Ring::start::<1>().await;
     assert_atomic(&ring.ports[0], &ring.ports[0], "slot/").await;
-    assert_eq!(ring.nodes[0].node().unwrap().logs().join_warning(), None);
     ring.stop().await;
 }
 

@@ -123,18 +123,6 @@ async fn the_largest_string_is_loaded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_raises_no_join_warning() {
-    let directory = tempfile::tempdir().unwrap();
-    let kvs = node_in(directory.path()).await;
-    let listening = start(entity_server(kvs.clone())).await;
-    let mut redis = resp2(listening.address()).await;
-    fence(&kvs, &mut redis, 1, Checkpoints::Reset).await;
-    send(&mut redis, 1, load("a b c d").await).await;
-    assert_eq!(kvs.node().unwrap().logs().join_warning(), None);
-    assert_eq!(query::<u64>(&mut redis, "EXISTS a b c d").await, 4);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn only_the_import_changes_the_redis_keys_of_its_databases() {
     let directory = tempfile::tempdir().unwrap();
     let [kvs, other] = start_two_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;

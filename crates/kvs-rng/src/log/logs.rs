@@ -145,17 +145,17 @@ impl Logs {
         self.driver.peers.is_up(node)
     }
 
-    /// Returns a warning if this node has recently run a transaction that would fail on a larger ring.
+    /// Returns `None`.
+    #[deprecated(note = "a join no longer breaks transactions")]
     #[doc(hidden)]
     pub fn join_warning(&self) -> Option<&'static str> {
-        self.entities.join_warning.get()
+        None
     }
 
-    /// Forgets those transactions, because their clients now use another database.
+    /// Does nothing.
+    #[deprecated(note = "a join no longer breaks transactions")]
     #[doc(hidden)]
-    pub fn clear_join_warning(&self) {
-        self.entities.join_warning.clear();
-    }
+    pub fn clear_join_warning(&self) {}
 
     /// Returns this node's entity store.
     pub fn entities(&self) -> Arc<dyn EntityStore> {

@@ -74,15 +74,11 @@ fn moving_database_0_keeps_transactions_working_after_a_join() {
     }
     let mut connection = connect(cluster.resp_addrs()[0], 0).unwrap();
     assert_eq!(execute::<Vec<u64>>(&step, &mut connection), [1; 4]);
-    let advice = "kvs ring redis-database 1 --move";
-    assert_contains(&cluster.run(&["ring", "plan", "join"]), &[advice, "(new)"]);
-    assert_contains(&cluster.run(&["ring", "status"]), &[advice]);
-    cluster[0].wait_for_log(advice);
+    assert_contains(&cluster.run(&["ring", "plan", "join"]), &["(new)"]);
 
     assert_contains(&cluster.run(&["ring", "redis-database", "1", "--move"]), &["have moved"]);
     assert_contains(&cluster.run(&["ring", "status"]), &["0 moved to 1"]);
     assert_contains(&cluster.run(&["ring", "redis-database"]), &["database 1 as database 0"]);
-    assert!(!cluster.run(&["ring", "plan", "join"]).contains(advice));
     cluster.join("n1");
     cluster.wait_for_rebalance();
     let mut connection = connect(cluster.resp_addrs()[1], 0).unwrap();

@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
-use kvs_core::internal::IMPORT_PREFIX;
-use kvs_core::{Batch, Database, DbaError, Outcome, Result};
+use kvs_core::{Batch, DbaError, Outcome, Result};
 use tokio::time::Instant;
 
 use super::commit::{await_outcome, check_capacity, finish};
@@ -43,7 +42,7 @@ impl Participant {
 }
 
 impl Entities {
-    /// Returns one of `names` for each bucket other than `bucket`. Raises the join warning, unless the caller `has_fallback`.
+    /// Returns one of `names` for each bucket other than `bucket`.
     ///
     /// # Errors
     /// [`DbaError::Apart`] unless this node is the only replica of all the buckets.
@@ -51,7 +50,6 @@ impl Entities {
         &self,
         bucket: &BucketLog,
         names: &BTreeSet<Arc<[u8]>>,
-        has_fallback: bool,
     ) -> Result<BTreeMap<Bucket, Arc<[u8]>>> {
         let Some(layout) = self.driver.layouts.current() else { return Ok(BTreeMap::new()) };
         let mut other_buckets: BTreeMap<_, _> =
@@ -59,17 +57,10 @@ impl Entities {
         let first =
             other_buckets.remove(&bucket.id).or_else(|| names.first().cloned()).unwrap_or_default();
         let is_alone = |id: Bucket| layout.replicas(id) == [self.driver.id];
-        // An import adapts its transactions to the ring, so a join doesn't break them.
-        let is_exempt =
-            |name: &Arc<[u8]>| Database::is_reserved(name) || name.starts_with(IMPORT_PREFIX);
         match other_buckets.values().next() {
             Some(other) if !is_alone(bucket.id) || !other_buckets.keys().copied().all(is_alone) => {
                 let [name, other] = [&first, other].map(|name| name.escape_ascii().to_string());
                 Err(DbaError::Apart { name, other })
-            }
-            Some(_) if !has_fallback && !names.iter().any(is_exempt) => {
-                self.join_warning.raise();
-                Ok(other_buckets)
             }
             _ => Ok(other_buckets),
         }
@@ -99,7 +90,7 @@ impl Entities {
         guard: &mut CommandGuard,
         names: &BTreeSet<Arc<[u8]>>,
     ) -> Result<()> {
-        let mut others = self.other_buckets(&guard.bucket, names, false)?;
+        let mut others = self.other_buckets(&guard.bucket, names)?;
         others.retain(|id, _| guard.participants.iter().all(|part| part.bucket.id != *id));
         let added = self.acquire_buckets(others, guard.until).await?;
         guard.participants.extend(added);

@@ -13,7 +13,6 @@ mod deposed;
 mod flush;
 mod gc_scan;
 mod intents;
-mod join_warning;
 mod mirror;
 mod names;
 mod shipped;
@@ -72,7 +71,6 @@ const OWNER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Clone)]
 pub struct Entities {
     driver: Arc<Driver>,
-    pub(super) join_warning: Arc<join_warning::JoinWarning>,
 }
 
 /// The locks and state of an executing command.
@@ -137,7 +135,7 @@ fn timed_out() -> DbaError {
 
 impl Entities {
     pub(crate) fn new(driver: Arc<Driver>) -> Self {
-        Self { driver, join_warning: Arc::default() }
+        Self { driver }
     }
 
     /// Returns the deadline of a call that starts now.
@@ -451,7 +449,7 @@ impl capability::Transactions for Entities {
         };
         names.iter().try_for_each(|name| check_partition(name))?;
         let mut bucket = self.driver.bucket_of(&name).await?;
-        let other_buckets = self.other_buckets(&bucket, &names, options.has_fallback)?;
+        let other_buckets = self.other_buckets(&bucket, &names)?;
         let slot = CommandSlot::new(&bucket)?;
         // Locks are taken in order, so release any that the pipeline's previous command has left.
         drop(options.pending.as_ref().and_then(|pending| pending.take_lock(&name)));

@@ -117,7 +117,7 @@ pub(crate) struct PlaceArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PlanCommand {
-    /// Plan the join of a new node, and warn about transactions that it would break
+    /// Plan the join of a new node
     Join {
         /// The new node's relative share of the data, from 1 to 1000
         #[arg(long, value_name = "N")]

@@ -98,11 +98,7 @@ async fn plan(connect: &ConnectArgs, change: PlanCommand, out: &mut Output) -> R
     if out.is_json() {
         return out.json(&json);
     }
-    let RingPlan { moving, buckets, copies, bytes, mut members, join_warning } =
-        decode(&json, &server)?;
-    if let Some(warning) = join_warning {
-        out.plain(format!("WARNING: {warning}.\n"))?;
-    }
+    let RingPlan { moving, buckets, copies, bytes, mut members, .. } = decode(&json, &server)?;
     let mib = bytes
         .filter(|_| copies > 0)
         .map(|bytes| format!(", about {} MiB in total", bytes.div_ceil(1 << 20)));
@@ -354,7 +350,6 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         ("jobs", listed(&status.jobs)),
         ("databases", listed(&status.databases)),
         ("WARNING", status.warning.clone()),
-        ("WARNING", status.join_warning.clone()),
     ];
     let disks = status.members.iter().flat_map(|member| {
         let problems = member.disk.iter().flat_map(MemberDisk::problems);
