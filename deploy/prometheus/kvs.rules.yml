@@ -124,6 +124,13 @@ groups:
         annotations:
           summary: "{{ $value }} buckets have no owner for their entities, according to {{ $labels.instance }}"
           manual: docs/operating/troubleshooting.md#too-few-nodes-are-up
+      - alert: KvsTransactionBlocked
+        expr: max by (job) (kvs_transaction_oldest_intent_age_seconds) > 30
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A transaction has locked its keys for {{ $value | humanizeDuration }}; `kvs ring transactions` says what it waits for"
+          manual: docs/operating/troubleshooting.md#a-transaction-locks-keys
       - alert: KvsTooFewMembers
         expr: max by (job) (kvs_ring_replicas_missing) > 0
         for: 10m

@@ -18,7 +18,8 @@ mod root {
     methods! { Connection {
         cancel_moving, compact, delete, execute, get, has_level, home_database, keys, leave_ring,
         open, ping, place_member, put, put_lasting, records, remove_member, remove_user,
-        reset_clock, ring_plan(_, &[&str]), ring_status, ring_writes(_, &[&str]), scan, search,
+        reset_clock, ring_plan(_, &[&str]), ring_status, ring_transactions,
+        ring_writes(_, &[&str]), scan, search,
         set_quorum, set_user(_, _, &[&str]), strange, time_ms, upgrade_ring, users, write_batch,
         write_batch_lasting,
     } }

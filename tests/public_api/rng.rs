@@ -301,6 +301,11 @@ mod node {
 
     use kvs_rng::node::{ClusterKeyError, KeyFingerprint, KeyFingerprints};
 
+    use kvs_rng::node::{OverdueTransaction, TransactionReport};
+
+    fields! { OverdueTransaction { id, age, home, has_majority, down, has_all_intents, names, .. } }
+    fields! { TransactionReport { intents, oldest_age, overdue, outcomes, .. } }
+    methods! { Node { local_transactions, transactions } }
     variants! { ClusterKeyError { Invalid, Unprotected, NotAccepted, StillInUse, .. } }
     fields! { KeyFingerprints { sending, alternates, .. } }
     methods! { Node {

@@ -84,10 +84,10 @@ mod cluster {
         ClusterId, Condition, DatabaseState, DatabaseStates, DiskRoom, DiskStatus, EngineStats,
         Exposed, Forecast, GossipKey, Hashing, HashingError, KeyError, LastWriteWins, Layout,
         Level, Loading, Logs, Member, MemberStatus, Merge, Node, NodeConfig, NodeError, NodeId,
-        Owner, OwnerCallError, Owners, PeerCounters, ProposeError, Prospect, Quorum, READ_LEASE,
-        RegionHandler, Release, Resolved, Resolver, Ring, RingState, SCRUB_INTERVAL, Security,
-        Sibling, Siblings, State, Status, StopBlocker, StoppedNode, Unready, group, sharding,
-        stopped_node,
+        OverdueTransaction, Owner, OwnerCallError, Owners, PeerCounters, ProposeError, Prospect,
+        Quorum, READ_LEASE, RegionHandler, Release, Resolved, Resolver, Ring, RingState,
+        SCRUB_INTERVAL, Security, Sibling, Siblings, State, Status, StopBlocker, StoppedNode,
+        TransactionReport, Unready, group, sharding, stopped_node,
     };
 
     use kvs::cluster::{ClusterKeyError, KeyFingerprint, KeyFingerprints};

@@ -468,6 +468,14 @@ impl Connection {
         self.query(&cmd("RING.RESETCLOCK"), true).await
     }
 
+    /// Returns the transactions that have locked keys for over a second, as JSON.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn ring_transactions(&self) -> Result<String> {
+        self.query(&cmd("RING.TRANSACTIONS"), false).await
+    }
+
     /// Runs `RING.SCRUB` with an optional keyword, and returns the report as JSON.
     #[doc(hidden)]
     pub async fn ring_scrub(&self, keyword: Option<&str>) -> Result<String> {

@@ -125,8 +125,8 @@ pub use kvs_rng::log::{Logs, Owner, OwnerCallError, Owners, RegionHandler};
 pub use kvs_rng::membership::{GossipKey, State};
 pub use kvs_rng::node::{
     ClusterKeyError, DiskStatus, Exposed, KeyFingerprint, KeyFingerprints, MemberStatus, Node,
-    NodeConfig, NodeError, READ_LEASE, Release, RingState, SCRUB_INTERVAL, Status, StopBlocker,
-    StoppedNode, Unready,
+    NodeConfig, NodeError, OverdueTransaction, READ_LEASE, Release, RingState, SCRUB_INTERVAL,
+    Status, StopBlocker, StoppedNode, TransactionReport, Unready,
 };
 pub use kvs_rng::replica::Condition;
 pub use kvs_rng::transport::PeerCounters;

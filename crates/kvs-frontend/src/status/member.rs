@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::OnceLock;
 
-use futures_util::future::{BoxFuture, FutureExt, join4};
+use futures_util::future::{BoxFuture, FutureExt, join5};
 use kvs::Kvs;
 use kvs::archive::shipping::StandbyPhase;
 use kvs::cluster::{self, Condition, NodeId, Release, State, Status, StopBlocker, Unready};
@@ -138,8 +138,14 @@ impl Node for Member {
             let Some(node) = self.0.node() else { return Value::Null };
             let Some(status) = node.status().await else { return Value::Null };
             let entities = Some(EntityStatus::from(node.logs()));
-            let (releases, blockers, disks, problems) =
-                join4(node.releases(), node.stop_blockers(), node.disks(), problems(node)).await;
+            let (releases, blockers, disks, problems, transactions) = join5(
+                node.releases(),
+                node.stop_blockers(),
+                node.disks(),
+                problems(node),
+                node.transactions(),
+            )
+            .await;
             let disks = disks.iter().map(|(id, disk)| (*id, MemberDisk::new(node, disk))).collect();
             let problems =
                 problems.iter().map(ToString::to_string).chain(self.loading_warning()).collect();
@@ -150,6 +156,7 @@ impl Node for Member {
                 jobs: jobs::running(&layout, backups),
                 databases: jobs::restricted(layout.states()),
                 entities,
+                intents: node.has_level(cluster::Level::V5).then(|| (&transactions).into()),
                 problems,
                 standby: self.1.is_standby(),
                 ..ring(&status, &releases, &disks, &blockers)
@@ -194,6 +201,7 @@ fn ring(
             cluster::RingState::Effective => RingState::Effective,
         },
         unavailable_buckets: status.unavailable_buckets.iter().map(|bucket| bucket.0).collect(),
+        intents: None,
         problems: Vec::new(),
         voter_warning: status.voter_warning.clone(),
         safe_to_stop: Some(blockers.is_empty()),

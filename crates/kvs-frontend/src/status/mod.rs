@@ -2,7 +2,7 @@
 //!
 //! - `Node`: the status of the local node, which `Startup` and `Member` implement. `ring_status`, `ring_plan` and `owned_buckets`:
 //!   reports that both ports return.
-//! - `disk`: the damage, stalls and scrubs of the members.
+//! - `disk`: the damage, stalls and scrubs of the members. `transactions`: those that still lock keys.
 //! - `backups`: the state of scheduled backups. `shipping`: the status of a continuous backup and of a standby.
 //! - `diagnostics`: the slow log, the hottest and biggest keys, and the load of all nodes. `usage`: memory and CPU time.
 //! - [`top`]: the reports of `kvs top`. [`size_scan`]: finds the biggest keys. [`printable`]: binary keys as text.
@@ -31,6 +31,8 @@ pub mod shipping;
 #[cfg(feature = "client")]
 pub mod size_scan;
 pub mod top;
+#[cfg(feature = "server")]
+pub mod transactions;
 #[cfg(feature = "server")]
 pub mod usage;
 

@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 use super::disk::MemberDisk;
 use super::jobs::{RestrictedDatabase, RingJob};
 use super::shipping::WritesStopped;
+use super::transactions::IntentStatus;
 
 /// One node's view of the ring.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -39,6 +40,9 @@ pub struct RingStatus {
     /// The buckets that have too few live replicas or no owner, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unavailable_buckets: Vec<u32>,
+    /// The intents of transactions across buckets on all members that answer, from feature level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub intents: Option<IntentStatus>,
     /// The reasons why the reporting node is not ready, such as a full disk, as messages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,

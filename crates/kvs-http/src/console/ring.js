@@ -50,6 +50,7 @@ function overview(ring, backups) {
     ring.saved_by && ["Writes", make("span", { class: "bad" }, `blocked while ${ring.saved_by} takes a backup`)],
     ring.restore && ["Writes", make("span", { class: "bad" }, ring.restore)],
     ring.standby && ["Writes", make("span", { class: "fair" }, ring.writes_stopped ? `stopped in favour of cluster ${ring.writes_stopped.successor}` : "refused until this standby is promoted")],
+    ring.intents?.overdue > 0 && ["Transactions", make("span", { class: "bad" }, `${ring.intents.overdue} blocked; kvs ring transactions lists them`)],
     moving && ["Rebalance", progress(moving)],
     ["Cluster", ring.cluster_name],
     ["Load", `${Math.round(load).toLocaleString()} ops/s`],

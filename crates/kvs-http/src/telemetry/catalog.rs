@@ -355,6 +355,16 @@ const METRICS: &[(&str, Kind, &str)] = &[
         "Entity logs that may have lost entries and are catching up from other replicas.",
     ),
     (
+        "kvs_transaction_intents",
+        Gauge,
+        "Prepared parts of transactions across buckets, which lock keys in the buckets that this node owns.",
+    ),
+    (
+        "kvs_transaction_oldest_intent_age_seconds",
+        Gauge,
+        "Time since the transaction of the oldest such intent began, or 0.",
+    ),
+    (
         "kvs_http_request_duration_seconds",
         Histogram,
         "Time from a /v1 request to the start of its response.",

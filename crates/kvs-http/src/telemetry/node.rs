@@ -231,4 +231,7 @@ fn entities(node: &Node) {
     gauge!("kvs_entity_logs_retained_bytes").set(logs.retained_bytes() as f64);
     gauge!("kvs_entity_ranks_size_bytes").set(logs.rank_bytes() as f64);
     gauge!("kvs_entity_buckets_unserved").set(logs.buckets_unserved() as f64);
+    let transactions = node.local_transactions();
+    gauge!("kvs_transaction_intents").set(transactions.intents as f64);
+    gauge!("kvs_transaction_oldest_intent_age_seconds").set(transactions.oldest_age);
 }

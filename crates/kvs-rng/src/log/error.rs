@@ -24,7 +24,7 @@ pub(super) fn prepared(name: &[u8], id: u64, home: Bucket, time: Duration) -> Db
     let (name, seconds) = (name.escape_ascii(), time.as_secs());
     let reason = format!(
         "\"{name}\" is locked by transaction {id:016x}, which is still unfinished after {seconds} s; its decision is in \
-         bucket {home}, so if this lasts, check that a majority of that bucket's replicas is up"
+         bucket {home}, which needs a majority of its replicas; if this lasts, run `kvs ring transactions`"
     );
     ring(reason, Outcome::NotApplied)
 }

@@ -145,6 +145,7 @@ pub use bucket::HELD_BYTES_MAX;
 pub use counters::LogCounters;
 pub use disk::writes::{WRITES_BYTES_MAX, Writes};
 pub use driver::RETAINED_BYTES_MAX;
+pub(crate) use entities::IntentReport;
 pub use entities::{COMMAND_TIMEOUT, COMMANDS_MAX, Entities, UNCOMMITTED_BYTES_MAX};
 pub use logs::{
     CALL, FAILS, HOLDS, Logs, NOTIFY, OWNS, READS_GROUPS, REQUEST, SETTLE, SPACE, SUBSCRIBE, Start,

@@ -75,6 +75,7 @@ mod shipping;
 mod stale_directory;
 mod start;
 mod status;
+mod transactions;
 mod upgrade;
 
 use std::net::SocketAddr;
@@ -108,6 +109,7 @@ pub use offline::StoppedNode;
 pub use open_ports::Exposed;
 pub use safe_stop::StopBlocker;
 pub use status::{MemberStatus, RingState, Status};
+pub use transactions::{OverdueTransaction, TransactionReport};
 pub use upgrade::Release;
 
 /// The timeout for a layout change.

@@ -3,7 +3,8 @@
 //! | step | effect |
 //! |---|---|
 //! | a new layout version names the backup | nodes that apply it reject writes |
-//! | all live members confirm that they have applied it, and that earlier writes have finished | all further reads see the same point in time |
+//! | all live members confirm that they have applied it, and that earlier writes have finished | no transaction across buckets can commit any more |
+//! | those that are prepared finish or abort | all further reads see the same point in time |
 //! | the backup sends heartbeats to the layout leader | the leader notices if the backup crashes |
 //! | the backup, or the leader after a timeout, proposes the next version | writes resume |
 
@@ -23,7 +24,7 @@ use super::{Node, refused, restore};
 use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, ProposeError};
 use crate::identity::NodeId;
-use crate::layout::{Change, Layout, Member, ReplicaSet, Saver};
+use crate::layout::{Change, Layout, Level, Member, ReplicaSet, Saver};
 use crate::peers::Layouts;
 use crate::transport::{CallError, Channel, Fault};
 
@@ -62,15 +63,21 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if another backup has blocked writes;
-    /// [`ProposeError::NotNow`] if a member doesn't block writes in time, in which case writes resume.
+    /// [`ProposeError::Refused`] if another backup has blocked writes, or the ring is a standby at feature level 5;
+    /// [`ProposeError::NotNow`] if a member doesn't block writes or a transaction doesn't finish in time, in which case writes resume.
     #[boxed]
     pub async fn stop_writes(&self, id: u64, saver: &str) -> Result<(), ProposeError> {
+        if self.layout().is_some_and(|it| it.is_standby() && it.level() >= Level::V5) {
+            return Err(refused(
+                "without snapshots, the backup of a standby could have half of a transaction; use `kvs dump replay` on the \
+                 primary's backup",
+            ));
+        }
         let name = |me: &str| Saver::backup_name(&format!("{saver}, through {me},"));
         self.block_writes(id, "a point-in-time backup", name).await
     }
 
-    /// Blocks writes for `purpose`, and waits for those in flight. `name` turns this node's name into that of the [`Saver`].
+    /// Blocks writes for `purpose`, and waits for those in flight and for all intents. `name` turns this node's name into that of the [`Saver`].
     pub(super) async fn block_writes(
         &self,
         id: u64,
@@ -99,15 +106,19 @@ impl Node {
             writes_ended(&self.bucket_stores).await;
         };
         let (others, here) = join(others, timeout_at(until, here)).await;
-        let Err(late) = others.and(here.map_err(|_elapsed| me.to_owned())) else { return Ok(()) };
+        let problem = match others.and(here.map_err(|_elapsed| me.to_owned())) {
+            Ok(_) if self.drain_intents(&stopped, until).await => return Ok(()),
+            Ok(_) => {
+                "some transactions did not finish in time (see `kvs ring transactions`)".to_owned()
+            }
+            Err(late) => format!("{late} did not block writes in time"),
+        };
         // If this fails too, the leader acts after the heartbeat timeout.
         let _ = match layout.saver().is_some_and(|before| before.is_interrupted()) {
             true => self.interrupt_restore(id).await,
             false => self.resume_writes(id).await,
         };
-        Err(ProposeError::NotNow(format!(
-            "{late} did not block writes in time, so {purpose} is not possible"
-        )))
+        Err(ProposeError::NotNow(format!("{problem}, so {purpose} is not possible")))
     }
 
     /// Sends a heartbeat for the backup with this id. Call it every few seconds: writes resume after 30 s without one.

@@ -27,6 +27,7 @@ impl Service for Dispatcher {
             methods::KEYS => methods::encode(&self.keys.get()),
             methods::SNAPSHOT => started(&self.snapshots)?.handle(&body).await,
             methods::DISK => started(&self.disk)?.handle(&body).await,
+            methods::INTENTS => super::transactions::serve(self, &body).await,
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
             methods::LAST_WRITE => {
                 let (replica, incarnations) =

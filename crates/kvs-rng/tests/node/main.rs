@@ -18,4 +18,5 @@ mod shipped_records;
 mod snapshots;
 mod stale_directory;
 mod support;
+mod transactions;
 mod upgrade;

@@ -153,7 +153,7 @@ async fn a_snapshot_expires_when_its_reader_is_silent() {
 }
 
 /// Commits a row to the change log of the entity `name`, at its owner.
-async fn write_log(machines: &[Machine], name: &str, key: Vec<u8>, value: Vec<u8>) {
+pub(crate) async fn write_log(machines: &[Machine], name: &str, key: Vec<u8>, value: Vec<u8>) {
     let write = async |machine: &Machine| {
         let store = machine.node().entities();
         let log = store.change_logs().log_of(name.as_bytes()).unwrap();

@@ -12,6 +12,7 @@ use kvs::cluster::{Change, Layout, Node, NodeId, ProposeError, Quorum};
 use kvs_frontend::status::disk::ScrubReport;
 use kvs_frontend::status::owned_buckets::OwnedBuckets;
 use kvs_frontend::status::ring_plan::RingPlan;
+use kvs_frontend::status::transactions::TransactionList;
 use serde_json::json;
 
 use super::util::args::{Options, args, args_and_options, number, text};
@@ -243,6 +244,13 @@ async fn status(call: &mut Call, _: Request) -> CommandResult {
     Ok(())
 }
 
+/// `RING.TRANSACTIONS`
+async fn transactions(call: &mut Call, _: Request) -> CommandResult {
+    let list = TransactionList::of(node(call)?).await;
+    call.reply.bulk(json!(list).to_string());
+    Ok(())
+}
+
 /// `RING.OWNED`: the same JSON as `GET /v1/ring/owned` on the HTTP port.
 async fn owned(call: &mut Call, _: Request) -> CommandResult {
     let home = call.user.home_or(call.server.database_0());
@@ -319,6 +327,8 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("RING.SWITCH", -2, "standby-id [PROMOTED]",
             "Stops a primary's writes for a switch to a standby, and ships the last ones. Returns a time that includes them all. PROMOTED tells the primary that the switch is complete.",
             &[Admin, NoScript, NoMulti], &[], run!(backups::switch)),
+        Command::new("RING.TRANSACTIONS", 1, "", "Returns the transactions that have locked keys for over a second, as JSON.",
+            &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(transactions)).audit(|_| Audit::Never),
         Command::new("RING.UPGRADE", 1, "", "Raises the feature level after all nodes have been upgraded.",
             &[Admin, NoScript, NoMulti], &[], run!(upgrade)),
         Command::new("RING.WRITES", -2, "STOP id client|KEEP id|RESUME id",

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use kvs_core::codec::Bytes;
-use kvs_core::internal::two_phase::{Awaited, BranchId, Decision, Row, Unresolved};
+use kvs_core::internal::two_phase::{Awaited, BranchId, Decision, Intent, Row, Unresolved};
 use kvs_core::{Batch, Result, Value};
 use tokio::time::Instant;
 
@@ -15,8 +15,13 @@ use crate::log::entry::Epoch;
 /// An intent, without its rows.
 pub(crate) struct Locked {
     pub(crate) home: BranchId,
+    /// The number of the transaction's intents.
+    pub(crate) intents: usize,
+    /// The transaction's time.
+    pub(crate) time_ms: u64,
+    /// When this owner got the intent.
     pub(crate) since: Instant,
-    names: Vec<Vec<u8>>,
+    pub(crate) names: Vec<Vec<u8>>,
 }
 
 /// The table of one bucket.
@@ -54,10 +59,11 @@ impl IntentTable {
         self.version += 1;
         match row {
             _ if self.epoch.is_none() => {}
-            Row::Intent(id, Some(intent)) => {
-                let names = Vec::from_iter(intent.entities.into_iter().map(|it| it.name.0));
+            Row::Intent(id, Some(Intent { home, intents, time_ms, entities, .. })) => {
+                let names = Vec::from_iter(entities.into_iter().map(|it| it.name.0));
                 self.names.extend(names.iter().map(|name| (name.clone(), id)));
-                self.intents.insert(id, Locked { home: intent.home, since: Instant::now(), names });
+                self.intents
+                    .insert(id, Locked { home, intents, time_ms, since: Instant::now(), names });
             }
             Row::Intent(id, None) => {
                 for name in self.intents.remove(&id).into_iter().flat_map(|it| it.names) {
@@ -89,8 +95,13 @@ impl IntentTable {
         selected.map(|(name, id)| (name.clone(), *id)).collect()
     }
 
-    pub(crate) fn has_intent(&self, id: u64) -> bool {
-        self.intents.contains_key(&id)
+    /// Returns the intent of the branch `id`.
+    pub(crate) fn intent(&self, id: u64) -> Option<&Locked> {
+        self.intents.get(&id)
+    }
+
+    pub(crate) fn intents(&self) -> impl Iterator<Item = &Locked> {
+        self.intents.values()
     }
 
     /// Returns the writes that store all decisions.

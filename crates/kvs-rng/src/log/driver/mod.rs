@@ -34,6 +34,7 @@ use super::core::{Action, Core, Event, Limits, Violation, ensure};
 use super::counters::Counters;
 use super::disk::writes::Writes;
 use super::disk::{Writer, format};
+use super::entities::Outcomes;
 use super::network::{Outbox, PeerHealth};
 use super::notify::Notifier;
 use super::ownership::Ownership;
@@ -80,6 +81,7 @@ pub(crate) struct Driver {
     pub(crate) change_logs: ChangeLogNames,
     /// The buckets in which this node may own intents or decisions.
     pub(crate) unresolved: RareCell<BTreeSet<Bucket>>,
+    pub(crate) outcomes: Outcomes,
     schedules: Schedules,
     dispatch: Dispatch,
     retention: Retention,
@@ -163,6 +165,7 @@ impl Driver {
             writer,
             change_logs: ChangeLogNames::default(),
             unresolved: RareCell::default(),
+            outcomes: Outcomes::default(),
             schedules: Schedules::default(),
             dispatch: Dispatch::new(lanes),
             retention: Retention::new(store),

@@ -184,6 +184,7 @@ impl Driver {
     pub(super) fn update_intents(&self, bucket: &BucketLog, state: &mut State, rows: Vec<Row>) {
         bucket.no_intents_in.store(0, SeqCst);
         let seq = state.last + 1;
+        self.record_outcomes(&state.intents, &rows);
         rows.into_iter().for_each(|row| state.intents.update(row, seq));
         state.batch.iter_mut().for_each(|batch| batch.needs_sync = true);
         self.track_intents(bucket.id, state);
@@ -195,13 +196,32 @@ impl Driver {
             self.unresolved.lock().insert(bucket);
         }
     }
+
+    /// Calls `each` with every bucket in which this node owns intents or decisions, its change log, and its table.
+    pub(super) fn for_each_table(&self, mut each: impl FnMut(Bucket, &[u8], &IntentTable)) {
+        let tracked = self.unresolved.lock_if_set().filter(|_| self.enforces_intents());
+        let tracked = tracked.map(|it| it.clone()).unwrap_or_default();
+        for id in tracked {
+            let (bucket, log) = (self.buckets.get(id), self.change_log(id));
+            // Under this lock, no row arrives before the bucket is untracked.
+            let state = bucket.as_ref().map(|bucket| bucket.lock());
+            let is_current = |state: &State| {
+                let is_loaded = |epoch| state.intents.is_loaded(epoch);
+                state.core.serving().is_some_and(is_loaded) && !state.intents.is_empty()
+            };
+            match (state.as_deref(), log) {
+                (Some(state), Ok(log)) if is_current(state) => each(id, &log, &state.intents),
+                _ => _ = self.unresolved.lock().remove(&id),
+            }
+        }
+    }
 }
 
 async fn await_finish(bucket: &BucketLog, id: u64) {
     loop {
         let mut finished = pin!(bucket.finished.notified());
         finished.as_mut().enable();
-        if !bucket.lock().intents.has_intent(id) {
+        if bucket.lock().intents.intent(id).is_none() {
             return;
         }
         finished.await;
@@ -234,25 +254,8 @@ impl TwoPhase for Entities {
     }
 
     fn unresolved(&self) -> Vec<Unresolved> {
-        let driver = &self.driver;
-        let tracked = driver.unresolved.lock_if_set().filter(|_| driver.enforces_intents());
-        let tracked = tracked.map(|it| it.clone()).unwrap_or_default();
         let mut all = Vec::new();
-        for id in tracked {
-            let (bucket, log) = (driver.buckets.get(id), driver.change_log(id));
-            // Under this lock, no row arrives before the bucket is untracked.
-            let state = bucket.as_ref().map(|bucket| bucket.lock());
-            let is_current = |state: &State| {
-                let is_loaded = |epoch| state.intents.is_loaded(epoch);
-                state.core.serving().is_some_and(is_loaded) && !state.intents.is_empty()
-            };
-            match (state.as_deref(), log) {
-                (Some(state), Ok(log)) if is_current(state) => {
-                    all.extend(state.intents.unresolved(&log));
-                }
-                _ => _ = driver.unresolved.lock().remove(&id),
-            }
-        }
+        self.driver.for_each_table(|_, log, table| all.extend(table.unresolved(log)));
         all
     }
 }

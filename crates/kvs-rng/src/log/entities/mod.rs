@@ -12,6 +12,7 @@ mod cross_bucket;
 mod deposed;
 mod flush;
 mod gc_scan;
+mod intent_report;
 mod intents;
 mod mirror;
 mod names;
@@ -53,6 +54,8 @@ use counts::PendingCounts;
 use cross_bucket::Participant;
 use snapshot::SnapshotRows;
 use tail::TailRows;
+
+pub(crate) use intent_report::{IntentReport, Outcomes};
 
 /// The timeout of a command whose call has no deadline. A node on a busy machine waits up to eight times as long.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(3);

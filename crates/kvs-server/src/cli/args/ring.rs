@@ -86,6 +86,21 @@ pub(crate) enum RingCommand {
         #[arg(long)]
         accept_loss: bool,
     },
+    /// List the transactions that have locked keys for over a second, and what they wait for
+    ///
+    /// A transaction across buckets is decided in its home bucket. While that bucket has no majority, the transaction's
+    /// keys in the other buckets stay locked.
+    Transactions,
+    /// Finish the blocked transactions, and print whether each has committed or was aborted
+    ///
+    /// Only its home bucket can decide a transaction. If that bucket has no majority, the command changes nothing, and
+    /// names the nodes to start. If they are permanently lost, add --accept-loss. The command refuses even then if a
+    /// blocked transaction could stay incomplete.
+    Resolve {
+        /// Remove those nodes from the ring for good, and lose the data that only they hold
+        #[arg(long)]
+        accept_loss: bool,
+    },
     /// DANGER: make the stopped node in --data-dir the only voter of the layout's Raft group
     ///
     /// Run this on exactly one node, and only when a majority of the voters is permanently lost, never when they are

@@ -42,6 +42,8 @@ mod timeline;
 mod token;
 mod top;
 #[cfg(feature = "server")]
+mod transactions;
+#[cfg(feature = "server")]
 mod user;
 mod verify;
 

@@ -21,8 +21,8 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::backup_status::describe_stop;
-use super::scrub;
 use super::top::age;
+use super::{scrub, transactions};
 use crate::cli::args::ring::{PlaceArgs, PlanCommand, RingCommand};
 use crate::cli::connect::ConnectArgs;
 use crate::cli::target::Target;
@@ -44,6 +44,10 @@ pub(crate) async fn run(command: RingCommand, target: &Target, out: &mut Output)
         RingCommand::Upgrade => upgrade(&target.connect, out).await,
         RingCommand::ResetClock => reset_clock(&target.connect, out).await,
         RingCommand::Scrub { accept_loss } => scrub::run(&target.connect, accept_loss, out).await,
+        RingCommand::Transactions => transactions::list(&target.connect, out).await,
+        RingCommand::Resolve { accept_loss } => {
+            transactions::resolve(&target.connect, accept_loss, out).await
+        }
         RingCommand::RecoverVoters { majority_is_lost_for_good } => {
             recover_voters(&target.store, majority_is_lost_for_good, out).await
         }
@@ -322,6 +326,10 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         true => "yes, any one node".to_owned(),
         false => format!("no: {}", status.stop_blockers.join("; ")),
     });
+    let intents = status.intents.filter(|it| it.count > 0).map(|it| {
+        let advice = if it.overdue > 0 { "; see `kvs ring transactions`" } else { "" };
+        format!("{}, the oldest for {}{advice}", it.count, age(it.oldest_age_ms / 1_000))
+    });
     let standby = "refuses writes until `kvs dump promote`; `kvs dump status` shows its lag";
     let is_standby = status.standby && status.writes_stopped.is_none();
     let lines = [
@@ -335,6 +343,7 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         ("standby", is_standby.then(|| standby.to_owned())),
         ("writes", status.writes_stopped.as_ref().map(describe_stop)),
         ("unavailable", status.unavailable()),
+        ("intents", intents),
         ("not ready", Some(status.problems.join(". Also: ")).filter(|text| !text.is_empty())),
         ("voters", status.voter_warning.clone()),
         ("safe to stop", safe_to_stop),

@@ -1,0 +1,221 @@
+//! Collects the members' intents, to show which transactions across buckets are overdue, and to wait until there are none.
+//!
+//! Nothing here decides a transaction. Only its home's log can, because a replica that is down may hold the decision.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kvs_macros::boxed;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Node;
+use super::disk::DiskSupervisor;
+use super::dispatcher::{Dispatcher, started};
+use super::link::PeerClient;
+use super::methods;
+use crate::hash::Bucket;
+use crate::identity::NodeId;
+use crate::layout::{Layout, Level, Member};
+use crate::log::IntentReport;
+use crate::log::tails::{is_majority, voters};
+use crate::transport::{Channel, Fault};
+
+/// How long a member has to answer. Status requests wait for it.
+const ASK_TIMEOUT: Duration = Duration::from_millis(500);
+/// The pause before a drain asks again.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// The unfinished transactions across buckets. See [`Node::transactions`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TransactionReport {
+    /// The number of *intents*: the parts of transactions that lock their keys until they learn the decision.
+    pub intents: u64,
+    /// The time since the transaction of the oldest intent began, or zero.
+    pub oldest_age: Duration,
+    /// The transactions that began over a second ago, oldest first. Each node reports at most 1,024 intents.
+    pub overdue: Vec<OverdueTransaction>,
+    /// Whether each of the last overdue transactions has committed, by its id. A node forgets these when it restarts.
+    pub outcomes: BTreeMap<u64, bool>,
+}
+
+/// A transaction whose intents still lock keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OverdueTransaction {
+    /// The id that errors show in hexadecimal.
+    pub id: u64,
+    /// The time since it began.
+    pub age: Duration,
+    /// The bucket that decides it.
+    pub home: Bucket,
+    /// Whether a majority of home's replicas is up.
+    pub has_majority: bool,
+    /// Home's replicas that are down.
+    pub down: Vec<NodeId>,
+    /// Whether all its intents were reported. Otherwise one of its buckets may already have applied its writes.
+    pub has_all_intents: bool,
+    /// The stored names of up to four locked keys of each bucket, cut to 128 bytes.
+    pub names: Vec<Vec<u8>>,
+}
+
+impl TransactionReport {
+    fn new(
+        reports: impl IntoIterator<Item = IntentReport>,
+        layout: &Layout,
+        is_up: impl Fn(NodeId) -> bool,
+    ) -> Self {
+        let (mut all, mut overdue) = (Self::default(), BTreeMap::new());
+        for report in reports {
+            all.intents += report.count;
+            all.oldest_age = all.oldest_age.max(Duration::from_millis(report.oldest_age_ms));
+            all.outcomes.extend(report.outcomes);
+            for intent in report.overdue {
+                let (id, home) = (intent.transaction, intent.home);
+                let new = || OverdueTransaction {
+                    id,
+                    age: Duration::from_millis(intent.age_ms),
+                    home,
+                    has_majority: is_majority(layout, home, &is_up),
+                    down: voters(layout, home).into_iter().filter(|it| !is_up(*it)).collect(),
+                    has_all_intents: false,
+                    names: Vec::new(),
+                };
+                let (transaction, buckets) =
+                    overdue.entry(id).or_insert_with(|| (new(), BTreeSet::new()));
+                // A deposed owner may report the same intent as its successor.
+                if buckets.insert(intent.bucket) {
+                    transaction.names.extend(intent.names);
+                    transaction.has_all_intents = buckets.len() >= intent.intents;
+                }
+            }
+        }
+        all.overdue = overdue.into_values().map(|(transaction, _)| transaction).collect();
+        all.overdue.sort_by_key(|it| Reverse(it.age));
+        all
+    }
+}
+
+/// Returns this node's report, unless its disk has stalled. If it `adopts`, that includes the buckets without an owner.
+async fn local_report(disk: &DiskSupervisor, adopts: bool) -> Option<IntentReport> {
+    if adopts && disk.stall().is_none() {
+        Box::pin(disk.logs.adopt_intents()).await;
+    }
+    disk.stall().is_none().then(|| disk.logs.intent_report())
+}
+
+/// Handles [`methods::INTENTS`].
+pub(super) async fn serve(dispatcher: &Dispatcher, body: &[u8]) -> Result<Vec<u8>, Fault> {
+    let adopts = methods::decode(body)
+        .map_err(|error| Fault::new(methods::faults::REFUSED, error.to_string()))?;
+    let report = local_report(started(&dispatcher.disk)?, adopts).await;
+    methods::encode(&report.ok_or_else(|| methods::not_ready("its disk has stalled"))?)
+}
+
+impl Node {
+    /// Returns the unfinished transactions across buckets. Asks every member that is up, and takes half a second at most.
+    ///
+    /// ```
+    /// # use kvs_rng::node::{Node, NodeConfig};
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// let node = Node::start(&kvs_core::Store::memory(), NodeConfig::new("ada", "127.0.0.1:0".parse()?)).await?;
+    /// assert_eq!(node.transactions().await.overdue, []);
+    /// assert_eq!(node.local_transactions().intents, 0);
+    /// # node.shutdown().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    #[boxed]
+    pub async fn transactions(&self) -> TransactionReport {
+        let Some(layout) = self.layout().filter(|it| it.level() >= Level::V5) else {
+            return TransactionReport::default();
+        };
+        let up = layout.members().values().filter(|it| self.seems_up(it.id));
+        let asked = Vec::from_iter(up.map(|it| self.intents_of(it, false, ASK_TIMEOUT)));
+        let reports = join_all(asked).await.into_iter().flatten();
+        TransactionReport::new(reports, &layout, |node| self.seems_up(node))
+    }
+
+    /// Like [`transactions`](Self::transactions), which has an example, but only for the buckets that this node owns. It may
+    /// block while the disk hangs.
+    pub fn local_transactions(&self) -> TransactionReport {
+        let Some(layout) = self.layout() else { return TransactionReport::default() };
+        TransactionReport::new([self.logs.intent_report()], &layout, |node| self.seems_up(node))
+    }
+
+    /// Waits until no member has an intent. `layout` blocks writes, so there are no new ones. Returns `false` at `until`.
+    #[boxed]
+    pub(super) async fn drain_intents(&self, layout: &Layout, until: Instant) -> bool {
+        if layout.level() < Level::V5 {
+            return true;
+        }
+        loop {
+            let left = until.saturating_duration_since(Instant::now());
+            let members = layout.members().values().filter(|it| !layout.is_absent(it.id));
+            let asked = Vec::from_iter(members.map(|it| self.intents_of(it, true, left)));
+            let is_empty = |it: &Option<IntentReport>| it.as_ref().is_some_and(|it| it.count == 0);
+            if join_all(asked).await.iter().all(is_empty) {
+                return true;
+            }
+            if Instant::now() + PAUSE >= until {
+                return false;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn intents_of(
+        &self,
+        member: &Member,
+        adopts: bool,
+        deadline: Duration,
+    ) -> Option<IntentReport> {
+        if member.id == self.id {
+            return timeout(deadline, local_report(&self.disk, adopts)).await.ok()?;
+        }
+        let client = PeerClient::new(&self.transport, &self.membership);
+        let (how, body) = ((Channel::Control, methods::INTENTS), methods::encode(&adopts).ok()?);
+        let reply = client.call(member.id, member.address, how, body, deadline).await;
+        methods::decode(&reply.ok()?).ok()
+    }
+
+    fn seems_up(&self, node: NodeId) -> bool {
+        node == self.id || self.logs.is_up(node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::layout::Change;
+    use crate::layout::tests::{node, third_joins};
+
+    /// A report on one of the two intents of transaction 7, whose home is bucket 3.
+    fn encoded(bucket: u8) -> [u8; 18] {
+        [1, 1, 0xE8, 7, 1, 7, 3, bucket, 2, 0xE8, 7, 1, 1, b'n', 1, 0xAC, 2, 1]
+    }
+
+    #[test]
+    fn the_format_is_stable() {
+        let report: IntentReport = methods::decode(&encoded(1)).unwrap();
+        assert_eq!((report.count, report.oldest_age_ms), (1, 1_000));
+        assert_eq!(report.outcomes, [(300, true)].into());
+        assert_eq!(methods::encode(&report).unwrap(), encoded(1));
+    }
+
+    #[test]
+    fn a_transaction_has_all_intents_only_if_each_bucket_reports_one() {
+        let layout = third_joins(4).0.apply(&Change::Join(node(2))).unwrap();
+        for (buckets, has_all_intents) in [(&[1][..], false), (&[1, 1], false), (&[1, 2], true)] {
+            let reports = buckets.iter().map(|it| methods::decode(&encoded(*it)).unwrap());
+            let report = TransactionReport::new(reports, &layout, |id| id == node(0).id);
+            let [found] = &report.overdue[..] else { panic!("{report:?}") };
+            assert_eq!(
+                (found.id, found.home, found.has_all_intents),
+                (7, Bucket(3), has_all_intents)
+            );
+            assert_eq!((found.has_majority, found.down.len()), (false, 2));
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Reports on the intents of transactions across buckets, and the wait for them when writes are blocked.
+
+use futures_util::future::{join, join_all};
+use kvs_core::codec::Bytes;
+use kvs_core::internal::two_phase::{BranchId, Intent, Prepared};
+use kvs_core::{Batch, CallOptions, Value};
+
+use crate::snapshots::write_log;
+use crate::support::{Machine, cluster, until};
+
+const NAME: &str = "wallet";
+const HOME: u64 = 9;
+
+/// Stores an old intent, which no recovery finishes.
+async fn prepare(machines: &[Machine]) -> BranchId {
+    let log = machines[0].node().entities().change_logs().log_of(NAME.as_bytes()).unwrap();
+    let branch = BranchId { log: Bytes(log.to_vec()), id: 7 };
+    let (home, entities) = (
+        BranchId { id: HOME, ..branch.clone() },
+        vec![Prepared::new(NAME.as_bytes(), false, Batch::new())],
+    );
+    let intent = Intent { home, intents: 1, time_ms: 0, entities, events: Vec::new() };
+    write_log(machines, NAME, Intent::key(branch.id), intent.to_bytes().unwrap()).await;
+    branch
+}
+
+async fn abort(machines: &[Machine], branch: &BranchId) {
+    let abort = async |machine: &Machine| {
+        let (store, options) = (machine.node().entities(), CallOptions::default());
+        let turn = store.as_two_phase().unwrap().begin_resolution(branch, &options).await?;
+        let writes = vec![(branch.log(), Intent::abort(branch.id))];
+        store.transactions().submit_all(turn, writes, Vec::new()).await
+    };
+    until("the owner aborts", async || {
+        join_all(machines.iter().map(abort)).await.iter().any(Result::is_ok)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_reports_an_overdue_transaction_and_then_its_outcome() {
+    let machines = cluster(3, (3, 2, 2)).await;
+    let branch = prepare(&machines).await;
+    for machine in &machines {
+        until("the transaction is listed", async || {
+            let report = machine.node().transactions().await;
+            let [found] = &report.overdue[..] else { return false };
+            assert_eq!((found.id, &found.names), (HOME, &vec![NAME.as_bytes().to_vec()]));
+            found.has_majority && found.has_all_intents && report.oldest_age == found.age
+        })
+        .await;
+    }
+    abort(&machines, &branch).await;
+    until("its outcome is known", async || {
+        let report = machines[0].node().transactions().await;
+        report.intents == 0 && report.outcomes == [(HOME, false)].into()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_begins_only_once_all_intents_are_gone() {
+    let machines = cluster(3, (3, 2, 2)).await;
+    let (node, branch) = (machines[0].node(), prepare(&machines).await);
+    let restore = async {
+        node.begin_restore(1, "a test", false).await.unwrap();
+        node.transactions().await.intents
+    };
+    let abort = async {
+        until("writes are blocked", async || node.layout().unwrap().saver().is_some()).await;
+        abort(&machines, &branch).await;
+    };
+    assert_eq!(join(restore, abort).await.0, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for a timeout of 10 s"]
+async fn writes_resume_if_an_intent_stays() {
+    let machines = cluster(1, (1, 1, 1)).await;
+    prepare(&machines).await;
+    let error = machines[0].node().stop_writes(1, "a backup").await.unwrap_err();
+    assert!(error.is_retryable() && error.to_string().contains("ring transactions"), "{error}");
+    assert_eq!(machines[0].node().layout().unwrap().saver(), None);
+}
