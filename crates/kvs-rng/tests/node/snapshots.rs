@@ -9,6 +9,9 @@ use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::internal::two_phase::{BranchId, Decision, Intent, Prepared};
 use kvs_core::{Batch, CallOptions, DbaError, RowKind, Value};
+use kvs_rng::hash::Bucket;
+use kvs_rng::layout::Shipping;
+use kvs_rng::log::shipping::{Applied, Step};
 use kvs_rng::node::Node;
 
 use crate::entities::add;
@@ -205,4 +208,24 @@ async fn a_snapshot_has_the_rows_of_the_intents_whose_decisions_it_has() {
         cursor = read(machines[1].node(), id, &at, &mut content).await.unwrap();
     }
     assert_eq!(content, expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_is_saved_only_between_two_rounds() {
+    let machines = cluster(1, (1, 1, 1)).await;
+    let node = machines[0].node();
+    let standby = Shipping { standby_writer: Some(1), ..Shipping::default() };
+    node.set_shipping(Shipping::default(), standby).await.unwrap();
+    for (segment, index) in [(0, 0), (1, 0), (1, Applied::DONE), (2, 7)] {
+        let position = Applied { segment, index, ..Applied::default() };
+        node.logs()
+            .apply_shipped(1, Bucket(0), Step { position, ..Step::default() })
+            .await
+            .unwrap();
+        let taken = node.take_snapshot().await;
+        assert_eq!(taken.is_ok(), segment == 0 || index == Applied::DONE, "{taken:?}");
+        assert!(taken.err().is_none_or(|error| error.is_retryable()));
+    }
+    let refused = node.stop_writes(7, "a backup").await.unwrap_err();
+    assert!(refused.to_string().contains("half of a transaction"), "{refused}");
 }

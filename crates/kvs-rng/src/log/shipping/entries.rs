@@ -91,6 +91,11 @@ pub struct Applied {
     pub time_ms: u64,
 }
 
+impl Applied {
+    /// The index in a standby's checkpoint once all buckets have applied the round.
+    pub const DONE: u64 = u64::MAX;
+}
+
 /// One atomic change to a bucket of a standby.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Step {

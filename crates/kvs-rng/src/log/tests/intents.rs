@@ -9,7 +9,7 @@ use kvs_core::entity::{Begun, Place};
 use kvs_core::internal::two_phase::{Awaited, BranchId, Decision, Intent, Prepared};
 
 use super::*;
-use crate::layout::Saver;
+use crate::layout::{Saver, Shipping};
 use crate::tests::disk::Gauge;
 
 const NAME: &str = "counter";
@@ -152,6 +152,32 @@ async fn a_fence_refuses_an_intent_but_nothing_refuses_its_finish() {
     cluster.enter(cluster.layout.apply(&Change::Stop(saver)).unwrap());
     finish(&*store).await;
     assert_eq!(cluster.held(0, NAME).await, 9);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_and_a_stopped_primary_ignore_intents_until_they_accept_writes() {
+    for is_on in [false, true] {
+        let cluster = Cluster::new(1, "1,1,1").await;
+        let (store, logs, options) = (store(&cluster, 0), cluster.logs(0).unwrap(), briefly());
+        let two_phase = store.as_two_phase().unwrap();
+        prepare(&*store).await.unwrap();
+        let (open, stopped) = (
+            Shipping::default(),
+            Shipping { is_on, standby_writer: Some(1), ..Shipping::default() },
+        );
+        let layout = cluster.layout.with_shipping(&open, &stopped).unwrap();
+        cluster.enter(layout.clone());
+        assert_eq!(read_at(&logs, NAME, &options).await.unwrap(), 0);
+        assert_eq!((two_phase.unresolved(), logs.intent_report().count), (vec![], 0));
+        let turn = two_phase.begin_resolution(&branch(&*store), &options).await.unwrap();
+        let abort = vec![(branch(&*store).log(), Intent::abort(ID))];
+        let refused = store.transactions().submit_all(turn, abort, Vec::new()).await;
+        assert!(matches!(refused, Err(DbaError::Standby)), "{refused:?}");
+
+        cluster.enter(layout.with_shipping(&stopped, &open).unwrap());
+        assert!(read_at(&logs, NAME, &options).await.is_err());
+        assert_eq!((two_phase.unresolved().len(), logs.intent_report().count), (1, 1));
+    }
 }
 
 #[tokio::test(start_paused = true)]

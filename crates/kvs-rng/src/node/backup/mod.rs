@@ -104,7 +104,7 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// Too few replicas of some bucket took part, or a restore is replacing the data. The call may be retried.
+    /// Too few replicas of some bucket took part, a restore is replacing the data, or a standby is applying entries. The call may be retried.
     #[boxed]
     pub async fn take_snapshot(&self) -> Result<Option<u64>> {
         if let Some(restore) = self.restore() {
@@ -115,7 +115,7 @@ impl Node {
         }
         let snapshots = self.snapshots.clone();
         // If the caller gives up, the members must still be told to resume.
-        uncancelled(Box::pin(async move { snapshots.take().await })).await
+        uncancelled(Box::pin(async move { snapshots.take_between_rounds().await })).await
     }
 
     /// Reads a page of a snapshot that any node has taken. Pass an empty cursor for the first page.

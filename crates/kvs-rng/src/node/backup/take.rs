@@ -1,18 +1,46 @@
 //! The coordinator's side of taking a snapshot: probe, pause, resume.
 
 use futures_util::future::join;
-use kvs_core::Result;
+use kvs_core::{DbaError, Result};
 
 use super::message::Request;
 use super::{Snapshots, members, unavailable};
+use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::Layout;
+use crate::layout::{Layout, Level};
+use crate::log::shipping::{Applied, Step};
 use crate::log::tails::is_majority;
 use crate::peers::Layouts;
 
 impl Snapshots {
     /// See [`Node::take_snapshot`](crate::node::Node::take_snapshot).
-    pub(super) async fn take(&self) -> Result<Option<u64>> {
+    ///
+    /// The buckets of a standby apply each round separately, so a snapshot during one could have half of a transaction.
+    pub(super) async fn take_between_rounds(&self) -> Result<Option<u64>> {
+        let before = self.applied_round().await?;
+        let Some(id) = self.take().await? else { return Ok(None) };
+        let after = self.applied_round().await;
+        if after.as_ref().is_ok_and(|after| *after == before) {
+            return Ok(Some(id));
+        }
+        self.broadcast(&Request::Release { id }).await;
+        after.and(Err(in_round()))
+    }
+
+    /// Returns the number of the standby's base and that of its last segment, or `None` for a primary. Fails during a round.
+    async fn applied_round(&self) -> Result<Option<(u64, u64)>> {
+        let layout = self.layouts.current();
+        let layout = layout.filter(|it| it.level() >= Level::V5 && !it.is_stopped_primary());
+        let Some(writer) = layout.and_then(|it| it.shipping().standby_writer) else {
+            return Ok(None);
+        };
+        // The position of the first bucket is the ring's checkpoint, and an empty step only reads it.
+        let reached = self.logs.apply_shipped(writer, Bucket(0), Step::default()).await?;
+        let is_complete = reached.index == Applied::DONE || reached == Applied::default();
+        is_complete.then_some(Some((reached.load, reached.segment))).ok_or_else(in_round)
+    }
+
+    async fn take(&self) -> Result<Option<u64>> {
         let Some(layout) = self.layouts.current() else { return Ok(None) };
         layout.check_served("backup")?;
         let (id, version) = (self.env.random.next_u64(), layout.version());
@@ -44,6 +72,11 @@ impl Snapshots {
         tracing::info!(node = %self.node, absent = ?problems, "took a snapshot of the ring");
         Ok(Some(id))
     }
+}
+
+fn in_round() -> DbaError {
+    let advice = "try again once `kvs dump status` shows that it has caught up".to_owned();
+    unavailable("the standby has applied only a part of the primary's latest writes", &[advice])
 }
 
 fn nodes<T>(replies: Vec<(NodeId, T)>) -> Vec<NodeId> {
