@@ -83,16 +83,23 @@ pub(super) struct Cut {
     ended: BTreeSet<Bucket>,
 }
 
+/// An entry that a [`Cut`] includes.
+pub(super) struct Selected {
+    pub(super) seq: u64,
+    pub(super) time_ms: u64,
+    pub(super) writes: Writes,
+}
+
 impl Cut {
     pub(super) fn new(base: Offsets, until_ms: u64) -> Self {
         Self { base, until_ms, ended: BTreeSet::new() }
     }
 
-    /// Returns the seqs and writes of the selected entries of the next run.
+    /// Returns the selected entries of the next run.
     pub(super) fn select(
         &mut self,
         Run { bucket, mut entries }: Run,
-    ) -> impl Iterator<Item = (u64, Writes)> + use<> {
+    ) -> impl Iterator<Item = Selected> + use<> {
         let included = self.base.get(bucket).seq;
         entries.retain(|entry| entry.offset.seq > included);
         if self.ended.contains(&bucket) {
@@ -101,6 +108,8 @@ impl Cut {
             entries.truncate(end);
             self.ended.insert(bucket);
         }
-        entries.into_iter().filter_map(|entry| Some((entry.offset.seq, entry.writes?)))
+        entries.into_iter().filter_map(|entry| {
+            Some(Selected { seq: entry.offset.seq, time_ms: entry.time_ms, writes: entry.writes? })
+        })
     }
 }

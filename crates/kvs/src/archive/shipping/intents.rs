@@ -1,42 +1,195 @@
-//! Finds the [transactions across buckets](kvs_core::internal::two_phase) that have committed at the time of a replay, and whose
-//! rows are still in intents.
+//! Follows the [transactions across buckets](kvs_core::internal::two_phase) through the entries of a backup.
+//!
+//! A branch is prepared, decided and finished, in that order. But the decision is in another bucket's log, so a reader may meet
+//! it at any point.
 
 use std::collections::BTreeMap;
 
 use kvs_core::Result;
 use kvs_core::codec::Bytes;
-use kvs_core::internal::two_phase::{BranchId, Decision, Intent, Row};
+use kvs_core::entity::changelog;
+use kvs_core::internal::two_phase::{BranchId, Intent, Row};
+use kvs_rng::log::Writes;
+use kvs_rng::log::shipping::Run;
 
-/// The intents and decisions after the rows so far, by branch. A flush changes neither: it waits for the intents, and keeps
-/// the decisions.
+use super::error::{ShippingError, refused, time};
+
+/// What a log entry does to a branch.
+pub(super) enum Step {
+    Prepare(Intent),
+    Decide,
+    /// Deletes the intent and writes its rows. Without an intent, it repeats an earlier finish or abort.
+    Finish,
+    Abort,
+}
+
+/// Returns the steps among the writes of an entry.
+pub(super) fn steps_in(writes: &Writes) -> Result<Vec<(BranchId, Step)>> {
+    let mut steps = Vec::new();
+    // A flush only repeats the decisions that it keeps.
+    for part in writes.parts().filter(|_| !writes.is_flush()) {
+        let (log, mut rows) = (part.entity()?, Vec::new());
+        if changelog::is_name(log) {
+            part.for_each(|key, value| rows.extend(Row::decode(log, key, value).transpose()))?;
+            add_steps(log, rows.into_iter().collect::<Result<_>>()?, &mut steps);
+        }
+    }
+    Ok(steps)
+}
+
+/// Returns whether any entry of `runs` has a step.
+pub(super) fn has_steps(runs: &[Run]) -> Result<bool> {
+    let mut all = runs.iter().flat_map(|run| &run.entries).flat_map(|entry| &entry.writes);
+    all.try_fold(false, |found, writes| Ok(found || !steps_in(writes)?.is_empty()))
+}
+
+fn add_steps(log: &[u8], rows: Vec<Row>, steps: &mut Vec<(BranchId, Step)>) {
+    let branch = |id| BranchId { log: Bytes(log.to_vec()), id };
+    for row in &rows {
+        if let Row::Intent(id, None) = *row {
+            let step = if Intent::is_aborted(id, &rows) { Step::Abort } else { Step::Finish };
+            steps.push((branch(id), step));
+        }
+    }
+    for row in rows {
+        match row {
+            Row::Intent(id, Some(intent)) => steps.push((branch(id), Step::Prepare(intent))),
+            Row::Decision(_, Some(decision)) => {
+                steps.extend(decision.branches.into_iter().map(|it| (it, Step::Decide)));
+            }
+            Row::Intent(_, None) | Row::Decision(_, None) => {}
+        }
+    }
+}
+
+/// The branches of which a replay has seen some steps, but not all.
 #[derive(Default)]
-pub(super) struct Intents {
-    intents: BTreeMap<BranchId, Intent>,
-    decisions: BTreeMap<BranchId, Decision>,
+pub(super) struct Intents(BTreeMap<BranchId, Branch>);
+
+#[derive(Default)]
+struct Branch {
+    /// From the prepare until the finish.
+    intent: Option<Intent>,
+    decided_ms: Option<u64>,
+    finished_ms: Option<u64>,
 }
 
 impl Intents {
-    /// Records a write to any row of the partition `name`, with `None` for a delete.
-    pub(super) fn note(
-        &mut self,
-        name: &[u8],
-        clustering: &[u8],
-        value: Option<&[u8]>,
-    ) -> Result<()> {
-        let branch = |id| BranchId { log: Bytes(name.to_vec()), id };
-        match Row::decode(name, clustering, value)? {
-            Some(Row::Intent(id, Some(intent))) => _ = self.intents.insert(branch(id), intent),
-            Some(Row::Intent(id, None)) => _ = self.intents.remove(&branch(id)),
-            Some(Row::Decision(id, Some(it))) => _ = self.decisions.insert(branch(id), it),
-            Some(Row::Decision(id, None)) => _ = self.decisions.remove(&branch(id)),
-            None => {}
-        }
+    /// Records an intent or a decision of the base.
+    pub(super) fn add_base_row(&mut self, log: &[u8], key: &[u8], value: &[u8]) -> Result<()> {
+        let mut steps = Vec::new();
+        add_steps(log, Vec::from_iter(Row::decode(log, key, Some(value))?), &mut steps);
+        self.add(steps, 0);
         Ok(())
     }
 
+    /// Forgets the decided branches that had finished before the base.
+    pub(super) fn end_base(&mut self) {
+        self.0.retain(|_, branch| branch.intent.is_some());
+    }
+
+    /// Records the steps of an entry.
+    pub(super) fn add(&mut self, steps: Vec<(BranchId, Step)>, time_ms: u64) {
+        for (id, step) in steps {
+            let mut branch = self.0.remove(&id).unwrap_or_default();
+            match step {
+                Step::Prepare(intent) => branch.intent = Some(intent),
+                Step::Decide => branch.decided_ms = Some(time_ms),
+                Step::Finish if branch.intent.take().is_some() => {
+                    branch.finished_ms = Some(time_ms)
+                }
+                Step::Finish => {}
+                Step::Abort => branch.intent = None,
+            }
+            if branch.intent.is_some()
+                || branch.decided_ms.is_some() != branch.finished_ms.is_some()
+            {
+                self.0.insert(id, branch);
+            }
+        }
+    }
+
     /// Returns the intents that a decision names.
-    pub(super) fn committed(mut self) -> Vec<(BranchId, Intent)> {
-        let decided = self.decisions.values().flat_map(|it| &it.branches);
-        decided.filter_map(|branch| self.intents.remove_entry(branch)).collect()
+    ///
+    /// # Errors
+    /// Fails if the entries have a step without the one before it, which only wrong stamps can cause.
+    pub(super) fn committed(self) -> Result<Vec<(BranchId, Intent)>, ShippingError> {
+        let torn = self.0.values().filter(|it| it.intent.is_none());
+        if let Some(first_ms) = torn.filter_map(|it| it.decided_ms.or(it.finished_ms)).min() {
+            return Err(refused(format!(
+                "the backup has only a part of a transaction at that time, because its steps are dated out of order; choose a \
+                 later time, or use --until {}",
+                time(first_ms.saturating_sub(1))
+            )));
+        }
+        let decided = self.0.into_iter().filter(|(_, branch)| branch.decided_ms.is_some());
+        Ok(decided.filter_map(|(id, branch)| Some((id, branch.intent?))).collect())
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use std::sync::Arc;
+
+    use kvs_core::internal::two_phase::{Decision, Prepared};
+    use kvs_core::{Batch, Value};
+
+    use super::*;
+
+    /// Returns the entry of a step, by its initial, of a transaction that writes the key `wallet`. `x` forgets the decision.
+    pub(in crate::archive::shipping) fn entry(step: char) -> Writes {
+        let [home, branch] =
+            [1, 2].map(|id| BranchId { log: Bytes(changelog::name(id).to_vec()), id: id.into() });
+        let (wallet, rows) = (Arc::<[u8]>::from(*b"wallet"), Batch::new().put([], "9"));
+        let entities = vec![Prepared::new(&wallet, false, rows.clone())];
+        let intent =
+            Intent { home: home.clone(), intents: 1, time_ms: 0, entities, events: vec![] };
+        let decision = Decision { branches: vec![branch.clone()] };
+        let writes = match step {
+            'p' => {
+                vec![(branch.log(), Batch::new().put(Intent::key(2), intent.to_bytes().unwrap()))]
+            }
+            'd' => {
+                vec![(home.log(), Batch::new().put(Decision::key(1), decision.to_bytes().unwrap()))]
+            }
+            'f' => vec![(branch.log(), Batch::new().delete(Intent::key(2))), (wallet, rows)],
+            'a' => vec![(branch.log(), Intent::abort(2))],
+            _ => vec![(home.log(), Batch::new().delete(Decision::key(1)))],
+        };
+        Writes::group(&writes).unwrap()
+    }
+
+    /// Returns the number of intents to apply after the rows of `base` and the entries of `log`, or `None` for a bad cut.
+    fn replay(base: &str, log: &str) -> Option<usize> {
+        let mut intents = Intents::default();
+        for writes in base.chars().map(entry) {
+            let name = writes.entity().unwrap();
+            let add =
+                |key, value: Option<_>| intents.add_base_row(name, key, value.unwrap()).unwrap();
+            writes.for_each(add).unwrap();
+        }
+        intents.end_base();
+        log.chars().for_each(|step| intents.add(steps_in(&entry(step)).unwrap(), 9));
+        intents.committed().ok().map(|committed| committed.len())
+    }
+
+    #[test]
+    fn an_intent_is_applied_between_its_decision_and_its_finish() {
+        for log in ["", "p", "pa", "a", "paf", "pdf", "dpf", "pfd", "dxpff", "pffdx"] {
+            assert_eq!(replay("", log), Some(0), "{log}");
+        }
+        for (base, log) in [("d", ""), ("d", "fx"), ("p", "fd"), ("dp", "xf"), ("p", "a")] {
+            assert_eq!(replay(base, log), Some(0), "{base}, {log}");
+        }
+        for (base, log) in [("", "pd"), ("", "dp"), ("", "pdx"), ("p", "d"), ("dp", "")] {
+            assert_eq!(replay(base, log), Some(1), "{base}, {log}");
+        }
+    }
+
+    #[test]
+    fn a_step_without_the_one_before_it_is_refused() {
+        for (base, log) in [("", "d"), ("", "dx"), ("", "pf"), ("", "pff"), ("p", "f")] {
+            assert_eq!(replay(base, log), None, "{base}, {log}");
+        }
     }
 }

@@ -19,7 +19,8 @@
 //! - `storage`, `format` and `repository`: the stored objects. `entries`: reads them in order.
 //! - `history`: which chain and cluster follows which. `positions`: what the standbys need.
 //! - `primary`: writes the objects. `retention`: deletes them. `verify`: checks them.
-//! - `locate`, `replay`, `changes` and `standby`: use them. `unfinished`: the times with partial data.
+//! - `locate`, `replay`, `changes` and `standby`: use them. `unfinished`: the times with partial data. `intents`:
+//!   transactions across buckets.
 //! - `job`: runs the shipper, or the standby's follower, on one node at a time. `state`: what they keep in the layout.
 
 mod changes;

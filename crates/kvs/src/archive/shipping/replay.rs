@@ -23,10 +23,10 @@ use kvs_rng::log::Writes;
 use kvs_rng::log::shipping::Run;
 use serde::Serialize;
 
-use super::entries::Cut;
+use super::entries::{Cut, Selected};
 use super::error::{Result, ShippingError};
 use super::format::{Base, Object};
-use super::intents::Intents;
+use super::intents::{Intents, steps_in};
 use super::locate::RestorePoint;
 use super::repository::Repository;
 use super::storage::LocalFile;
@@ -75,7 +75,8 @@ type OnProgress<'a> = &'a mut (dyn FnMut(ReplayProgress) + Send);
 
 impl Repository {
     /// Writes the state at `point` to the archive `path`, which appears only if all segments are intact. It needs space in the
-    /// temporary directory for twice the uncompressed base and segments. A time inside a replacing restore or a flush is refused.
+    /// temporary directory for twice the uncompressed base and segments. A time inside a replacing restore or a flush is refused,
+    /// and so is one at which the entries have only a part of a transaction.
     #[boxed]
     pub async fn replay(
         &self,
@@ -111,13 +112,14 @@ impl Repository {
                 let bucket = base.hashing.bucket(name);
                 if kind == RowKind::Entity && two_phase::Row::is_key(name, clustering) {
                     let payload = Envelope::decode(&value)?.payload;
-                    rows.intents.note(name, clustering, Some(payload))?;
+                    rows.intents.add_base_row(name, clustering, payload)?;
                 }
                 rows.add(prefixed(bucket.0, &key), prefixed(0, &value)).await?;
             }
             progress(ReplayProgress::Base(count));
         }
         drop((pages, file));
+        rows.intents.end_base();
 
         let mut segments = self.segments(base.id.after, point.last.number, Some(base.previous));
         let (mut cut, mut unfinished) = (Cut::new(base.offsets, time_ms), Unfinished::default());
@@ -134,7 +136,8 @@ impl Repository {
             records_ms = records_ms.max(segment.records_at(applied_ms));
             for run in runs {
                 let bucket = run.bucket;
-                for (_, writes) in cut.select(run) {
+                for Selected { time_ms, writes, .. } in cut.select(run) {
+                    rows.intents.add(steps_in(&writes)?, time_ms);
                     rows.apply(bucket, &writes).await?;
                     report.entries += 1;
                 }
@@ -230,7 +233,6 @@ impl Rows {
             let (name, mut rows) = (part.entity()?, Vec::new());
             part.for_each(|clustering, value| rows.push((clustering, value)))?;
             for (clustering, value) in rows {
-                self.intents.note(name, clustering, value)?;
                 self.put_entity_row(bucket, name, clustering, value).await?;
             }
         }
@@ -256,7 +258,7 @@ impl Rows {
 
     /// Applies the intents of the transactions that have committed.
     async fn finish_intents(&mut self, hashing: Hashing) -> Result<()> {
-        for (branch, intent) in std::mem::take(&mut self.intents).committed() {
+        for (branch, intent) in std::mem::take(&mut self.intents).committed()? {
             let Bucket(bucket) = hashing.bucket(&branch.log.0);
             for entity in &intent.entities {
                 for (clustering, value) in entity.rows() {

@@ -21,6 +21,7 @@ use super::peers::{Peers, Request};
 use super::status::ShippingStatus;
 use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::{self, BaseId, Extension, Header, SEGMENT_BYTES, SegmentId};
+use crate::archive::shipping::intents::has_steps;
 use crate::archive::shipping::repository::Repository;
 use crate::jobs::singleton::Singleton;
 use crate::kvs::Kvs;
@@ -280,7 +281,7 @@ impl Shipper {
         Ok((!is_overtaken).then_some(cause))
     }
 
-    /// Stores the segment after `tail`, and advances that. Returns `false` if the segment exists.
+    /// Stores the segment after `tail`, and advances that. Returns `false` if the segment exists, or the round must be repeated.
     async fn store_segment(
         &self,
         tail: &mut Tail,
@@ -303,6 +304,10 @@ impl Shipper {
             self.extension(tail.checked_ms, records_ms, round.until_ms + millis(INTERVAL))?;
         // The level may have been raised during the round.
         if extension.is_some() && !self.is_writer()? {
+            return Ok(false);
+        }
+        // Other nodes may have reached level 5 before this one. A reader of version 1 would tear their transactions.
+        if extension.is_none() && has_steps(&runs)? {
             return Ok(false);
         }
         // Otherwise a power failure could take shipped entries from the ring, which would fork its history.

@@ -21,7 +21,7 @@ use super::records::{RecordSync, write_records};
 use super::state::StandbyStatus;
 use crate::archive::cluster::ring_key;
 use crate::archive::read::{ArchiveReader, Visitor};
-use crate::archive::shipping::entries::Cut;
+use crate::archive::shipping::entries::{Cut, Selected};
 use crate::archive::shipping::error::Result;
 use crate::archive::shipping::format::SEGMENT_BYTES;
 use crate::chunks;
@@ -31,7 +31,7 @@ use crate::kvs::Kvs;
 use crate::shipped_records::for_each_record;
 
 /// The index in the checkpoint of a complete round.
-pub(super) const DONE: u64 = u64::MAX;
+pub(super) const DONE: u64 = Applied::DONE;
 /// The number of buckets that are written concurrently.
 const AT_ONCE: usize = 128;
 /// Entries share a step up to this size.
@@ -148,7 +148,7 @@ impl<'a> Writer<'a> {
         let (mut steps, mut records) = (Steps::default(), BTreeMap::new());
         for run in runs {
             let bucket = run.bucket;
-            for (index, writes) in cut.select(run) {
+            for Selected { seq: index, writes, .. } in cut.select(run) {
                 for_each_record(&writes, |key, it| {
                     _ = records.insert(key, it.map(|it| it.encode()))
                 })?;
@@ -168,7 +168,7 @@ impl<'a> Writer<'a> {
     #[boxed]
     pub(super) async fn apply_records(&self, runs: Vec<Run>, cut: &mut Cut) -> Result<()> {
         let mut records = BTreeMap::new();
-        for (_, writes) in runs.into_iter().flat_map(|run| cut.select(run)) {
+        for Selected { writes, .. } in runs.into_iter().flat_map(|run| cut.select(run)) {
             for_each_record(&writes, |key, it| _ = records.insert(key, it.map(|it| it.encode())))?;
         }
         records.retain(|key, _| chunks::name(key).is_none());
