@@ -59,6 +59,7 @@ mod logging;
 mod malformed_input;
 #[cfg(target_os = "linux")]
 mod manual;
+mod market;
 mod membership;
 mod memory;
 mod open_files;
