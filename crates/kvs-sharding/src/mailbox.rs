@@ -220,7 +220,7 @@ impl<S> Enqueued<S> {
     }
 }
 
-fn deadline_passed() -> Cause {
+pub(crate) fn deadline_passed() -> Cause {
     Cause::Busy { reason: "the deadline passed while the message was queued".to_owned() }
 }
 

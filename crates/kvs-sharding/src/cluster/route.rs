@@ -17,6 +17,7 @@ use crate::config::Config;
 use crate::dispatcher::{Dispatcher, decode_message, encode_message, encode_reply};
 use crate::error::Cause;
 use crate::handler::{Call, Handler};
+use crate::mailbox::deadline_passed;
 use crate::region::Route;
 
 /// The owner's deadline is up to this much earlier than the caller's, so that its response arrives in time.
@@ -96,6 +97,8 @@ impl<H: Handler> Router<H> {
         let (mut message, mut redirect) = (Some(message), None);
         // Once an attempt may have been applied, the outcome stays unknown even if later attempts are refused.
         let mut is_unknown = false;
+        // An owner's refusal says more than a retry that expires in its queue.
+        let mut refusal = None;
         loop {
             let owner = redirect.take().map_or_else(|| self.owners.owner(&call.entity), Owner::At);
             let (cause, should_retry) = match self
@@ -137,7 +140,11 @@ impl<H: Handler> Router<H> {
             };
             is_unknown |= cause.outcome() == Outcome::Unknown;
             if !should_retry {
-                return Err(final_cause(cause, is_unknown));
+                let earlier = refusal.filter(|(by, _)| *by == owner && cause == deadline_passed());
+                return Err(final_cause(earlier.map_or(cause, |(_, it)| it), is_unknown));
+            }
+            if matches!(cause, Cause::NotApplied { .. }) {
+                refusal = Some((owner, cause));
             }
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use kvs_core::env::{Env, spawn};
 use kvs_core::{CallOptions, CommandId, Outcome};
 use kvs_rng::log::Owner;
@@ -207,6 +207,19 @@ async fn attempts_are_bounded() {
     assert!(matches!(error.cause, Cause::NotApplied { .. }), "{error}");
     assert_eq!(error.outcome(), Outcome::NotApplied);
     assert!(fabric.calls() <= TRIES_MAX);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_that_expires_in_the_queue_reports_the_earlier_refusal() {
+    let (fabric, handler) = (harness(small()), Scripted::default());
+    let region = &fabric.start("r", handler.clone()).unwrap()[roles(&fabric).0];
+    let options = CallOptions::default().deadline(Duration::from_secs(1));
+    let block_queue = async {
+        handler.until_started(1).await;
+        region.send(E, Action::Hang).await.unwrap_err();
+    };
+    let (refused, ()) = join(region.send_with(E, Action::NotApplied, &options), block_queue).await;
+    assert_eq!(refused.unwrap_err().cause, Cause::NotApplied { reason: "scripted failure".into() });
 }
 
 #[tokio::test(start_paused = true)]

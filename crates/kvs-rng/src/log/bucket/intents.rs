@@ -89,10 +89,15 @@ impl IntentTable {
         self.intents.get(self.names.get(name)?)
     }
 
-    /// Returns each locked name that `is_selected`, with the id of its intent.
-    pub(crate) fn select(&self, is_selected: impl Fn(&[u8]) -> bool) -> Vec<(Vec<u8>, u64)> {
+    /// Returns each locked name that `is_selected`, with the id of its intent, and when this owner got that.
+    pub(crate) fn select(
+        &self,
+        is_selected: impl Fn(&[u8]) -> bool,
+    ) -> Vec<(Vec<u8>, u64, Instant)> {
         let selected = self.names.iter().filter(|(name, _)| is_selected(name));
-        selected.map(|(name, id)| (name.clone(), *id)).collect()
+        selected
+            .filter_map(|(name, id)| Some((name.clone(), *id, self.intent(*id)?.since)))
+            .collect()
     }
 
     /// Returns the intent of the branch `id`.

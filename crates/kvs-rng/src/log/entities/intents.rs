@@ -6,6 +6,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::entity::{Rows, Turn, changelog, lifecycle};
@@ -21,6 +22,9 @@ use crate::log::bucket::{BucketLog, IntentTable, State};
 use crate::log::driver::Driver;
 use crate::log::entry::Epoch;
 use crate::log::error;
+
+/// No command waits for an older intent. The waiting ones would fill the queues, and hide the reason from those behind them.
+const BLOCKED_AFTER: Duration = Duration::from_secs(10);
 
 /// Returns the scan of a change log's intents and decisions.
 pub(super) fn scan() -> Scan {
@@ -144,7 +148,8 @@ impl Driver {
         }
         self.load_intents(bucket, epoch).await?;
         let awaited = bucket.lock().intents.select(is_selected);
-        for (name, id) in awaited {
+        for (name, id, since) in awaited {
+            let until = until.min(since + self.stretch(BLOCKED_AFTER));
             let finished = Box::pin(Entities::await_lock(bucket, await_finish(bucket, id), until));
             finished.await.map_err(|error| self.explain(bucket, &name, error))?;
         }

@@ -89,6 +89,17 @@ async fn an_intent_locks_its_entity_at_every_later_owner() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_command_waits_for_an_old_intent() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    prepare(&*store(&cluster, 0)).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    let began = Instant::now();
+    let error = add_at(&cluster.logs(0).unwrap(), NAME, &briefly()).await.unwrap_err();
+    assert!(error.to_string().contains("unfinished after 10 s"), "{error}");
+    assert!(began.elapsed() < Duration::from_millis(10));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_sole_replica_serves_no_linearizable_view_of_a_prepared_entity() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let (store, name, options) = (store(&cluster, 0), NAME.as_bytes(), briefly());
