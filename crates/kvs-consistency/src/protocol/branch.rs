@@ -34,7 +34,7 @@ pub(crate) enum Request {
     Renew { id: u64 },
     /// Ends the lease, if there still is one. Reply: `()`.
     Release { id: u64 },
-    /// Also applies or discards the intent, if there is one. Reply: `()`, once no power failure can undo that.
+    /// Ends the lease, and applies or discards the intent, if there is one. Reply: `()`, once no power failure can undo that.
     Finish { id: u64, commits: bool },
     /// Asks the home `id` whether the intent of `branch` counts. Reply: `bool`, or `None` while the transaction may still commit.
     Resolve { id: u64, branch: u64 },
@@ -95,7 +95,7 @@ pub(crate) enum Step {
     /// Deletes the source of a rename. Reply: [`Ran`].
     RemoveMoved { name: Bytes },
     /// Reply: the name and the [`Watched`] of each entity.
-    Watch,
+    Watch { time_ms: u64 },
     /// Stores the result of the command with this [id](kvs_core::CommandId). Reply: [`Ran`], or a conflict if it has one.
     Record { name: Bytes, command: [u8; 16], result: Bytes },
 }
@@ -106,6 +106,8 @@ pub(crate) struct Granted {
     pub(crate) id: u64,
     /// The owner's time once it had the locks.
     pub(crate) time_ms: u64,
+    /// When the first of its watched entities expires.
+    pub(crate) changes_at_ms: Option<u64>,
 }
 
 /// The reply to a command.
@@ -172,7 +174,7 @@ mod tests {
                 b"\x01\x07\x07\x01n\x01n\0\x01\x09",
             ),
             (step(Step::RemoveMoved { name: name() }), b"\x01\x07\x08\x01n"),
-            (step(Step::Watch), b"\x01\x07\x09"),
+            (step(Step::Watch { time_ms }), b"\x01\x07\x09\x09"),
             (
                 step(Step::Record { name: name(), command: *b"0123456789abcdef", result: name() }),
                 b"\x01\x07\x0a\x01n0123456789abcdef\x01n",
@@ -185,7 +187,10 @@ mod tests {
         ] {
             assert_eq!(request.to_bytes().unwrap(), [&[1, 1], expected].concat(), "{request:?}");
         }
-        assert_eq!(Some(Granted { id, time_ms }).to_bytes().unwrap(), [1, 1, 1, 7, 9]);
+        assert_eq!(
+            Some(Granted { id, time_ms, changes_at_ms: Some(8) }).to_bytes().unwrap(),
+            [1, 1, 1, 7, 9, 1, 8]
+        );
         let prepared = PreparedPart { id, results: vec![name()], written_bytes: 3 };
         assert_eq!(Ok::<_, Setback>(prepared).to_bytes().unwrap(), [1, 1, 0, 7, 1, 1, b'n', 3]);
         assert_eq!(Err::<(), _>(Setback::Declined).to_bytes().unwrap(), [1, 1, 1, 1]);

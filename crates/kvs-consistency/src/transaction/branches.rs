@@ -141,7 +141,12 @@ impl Branches {
         options: &CallOptions,
     ) -> Result<Option<Granted>> {
         let begun = self.begin(names, unchanged, (!waits).then_some(TRY_MAX), options).await?;
-        let Some(transaction) = begun.map(AsyncMutex::new) else { return Ok(None) };
+        let Some(transaction) = begun else { return Ok(None) };
+        let watched = unchanged.iter().filter(|(_, it)| it.exists).map(|(name, _)| name.clone());
+        let watched = Names::from_iter(watched);
+        // One that is missing has expired since it was checked.
+        let changes_at_ms = transaction.open().await?.first_expiry(watched, Some(0)).await?;
+        let transaction = AsyncMutex::new(transaction);
         let lease = Arc::new(Lease { transaction, used: Mutex::new(Instant::now()) });
         let (id, idle_max) = (self.new_id(), self.store.cluster().stretch(IDLE_MAX));
         // Lock the table first, so that the expiry task finds the lease.
@@ -153,7 +158,7 @@ impl Branches {
         }
         let expire = LeaseTable::expire(Arc::downgrade(&self.leases), id, idle_max);
         leases.insert(id, (lease, Background::run(expire)));
-        Ok(Some(Granted { id, time_ms: self.env.clock.now_ms() }))
+        Ok(Some(Granted { id, time_ms: self.env.clock.now_ms(), changes_at_ms }))
     }
 
     pub(crate) fn renew(&self, id: u64) {
@@ -228,7 +233,8 @@ impl Branches {
                 drop(open);
                 return ran(Answer::value(())).await;
             }
-            Step::Watch => {
+            Step::Watch { time_ms } => {
+                transaction.freeze_at(time_ms).await;
                 let watched = transaction.open().await?.watch(store).await?;
                 return Ok(Answer::value(Vec::from_iter(
                     watched.iter().map(|(name, it)| (bytes(name), *it)),

@@ -92,7 +92,12 @@ impl Local {
     pub(crate) async fn freeze_in_past(&self, time_ms: u64) -> Result<bool> {
         let now_ms = self.env.clock.now_ms();
         self.freeze_at(time_ms).await;
-        Ok(now_ms <= time_ms || !self.open().await?.expires_by(now_ms).await?)
+        if now_ms <= time_ms {
+            return Ok(true);
+        }
+        let mut open = self.open().await?;
+        let names = open.names();
+        Ok(open.first_expiry(names, None).await?.is_none_or(|at_ms| now_ms < at_ms))
     }
 
     /// Returns the environment of the commands.

@@ -1,6 +1,8 @@
 //! Transactions across buckets.
 
 use futures_util::future::{join, join_all};
+use kvs_collections::register::Condition;
+use kvs_core::entity::expiry::Expiry;
 use kvs_core::{DbaError, Outcome};
 use tokio::time::timeout;
 
@@ -202,4 +204,29 @@ async fn entities_are_renamed_and_copied_across_buckets() {
     let step = entities.transaction(names.clone(), &options).await.unwrap();
     assert!(matches!(step.rename(source, missing).await, Err(DbaError::Limit(_))));
     assert_eq!(step.commit().await.unwrap_err().outcome(), Outcome::NotApplied);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watched_key_that_expires_during_the_wait_for_another_has_changed() {
+    for (watched, other) in [(0, 1), (1, 0)] {
+        let cluster = Cluster::seeded(3, 1).await;
+        let (names, options, entities) =
+            (cluster.strangers(2), CallOptions::default(), cluster.entities(0));
+        let (watched, other, second) = (&*names[watched], &*names[other], Duration::from_secs(1));
+        entities
+            .register::<i64>(watched)
+            .set_until(&5, Condition::Always, Expiry::After(second))
+            .await
+            .unwrap();
+        let unchanged =
+            vec![(watched.as_bytes().into(), entities.watch(watched, &options).await.unwrap())];
+        let holder = entities.transaction([other], &options).await.unwrap();
+        let release = async {
+            sleep(second / 2).await;
+            cluster.clock.advance(2 * second);
+            drop(holder);
+        };
+        let begun = join(entities.transaction_if([other], &unchanged, &options), release).await.0;
+        assert!(matches!(begun.err(), Some(DbaError::Changed { .. })), "{watched}");
+    }
 }

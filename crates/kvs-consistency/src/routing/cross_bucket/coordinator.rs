@@ -73,11 +73,11 @@ impl CrossBucket {
             let (bucket, empty) = self.locate(name)?;
             wanted.entry(bucket).or_insert(empty).names.push(bytes(name));
         }
-        at_most(BUCKETS, wanted.len(), BUCKETS_MAX)?;
         for (name, watched) in unchanged {
             let (bucket, empty) = self.locate(name)?;
             wanted.entry(bucket).or_insert(empty).unchanged.push((bytes(name), *watched));
         }
+        at_most(BUCKETS, wanted.len(), BUCKETS_MAX)?;
         let (node, mut options) = (self.clone(), step_options(options)?);
         // A store recognizes an import by its checkpoint, which only one branch locks.
         if names.iter().any(|name| name.starts_with(IMPORT_PREFIX)) {
@@ -86,6 +86,12 @@ impl CrossBucket {
         // A lock that is granted to a cancelled caller would block its key until the lease expires.
         let open = uncancelled(Box::pin(async move { node.lock_all(wanted, options).await })).await;
         let open = open.map_err(not_applied)?;
+        // A watched entity may have expired during the wait for a later lock.
+        let has_expired =
+            |it: &&Branch| it.changes_at_ms.is_some_and(|at_ms| at_ms <= open.time_ms);
+        if let Some(branch) = open.branches.values().find(has_expired) {
+            return Err(branch.conflict());
+        }
         open.leases.lock().until = Some(Instant::now() + self.region.stretch(AGE_MAX));
         Ok(open)
     }
@@ -239,6 +245,14 @@ struct Branch {
     name: Bytes,
     /// The size of its writes, if it has any.
     written_bytes: Option<usize>,
+    /// See [`Granted::changes_at_ms`].
+    changes_at_ms: Option<u64>,
+}
+
+impl Branch {
+    fn conflict(&self) -> DbaError {
+        DbaError::Changed { name: self.name.0.escape_ascii().to_string() }
+    }
 }
 
 /// An open transaction. Dropping it unlocks its branches in the background.
@@ -248,7 +262,7 @@ pub(super) struct Active {
     /// The branches by bucket.
     branches: BTreeMap<u32, Branch>,
     leases: SharedLeases,
-    /// The time that all commands see. No entity that its owner has seen expire is alive at that time.
+    /// The time that all commands see. No declared entity that its owner has seen expire is alive at that time.
     time_ms: u64,
     /// The bucket of the first value that a build has replaced. It becomes home, so that no intent repeats a large string.
     swapped: Option<u32>,
@@ -275,7 +289,10 @@ impl Active {
         let id = BranchId { log: wanted.log.clone(), id: granted.id };
         let name = wanted.names.first().cloned().unwrap_or_default();
         self.leases.lock().branches.push(id.clone());
-        self.branches.insert(bucket, Branch { id, name, written_bytes: None });
+        self.branches.insert(
+            bucket,
+            Branch { id, name, written_bytes: None, changes_at_ms: granted.changes_at_ms },
+        );
         self.time_ms = self.time_ms.max(granted.time_ms);
     }
 
@@ -292,9 +309,7 @@ impl Active {
     async fn step<A: Value>(&self, branch: &Branch, step: Step) -> Result<A> {
         let request = Request::Step { id: branch.id.id, step };
         match self.node.ask(&branch.id.log, request, &self.options).await {
-            Err(DbaError::Changed { .. }) => {
-                Err(DbaError::Changed { name: branch.name.0.escape_ascii().to_string() })
-            }
+            Err(DbaError::Changed { .. }) => Err(branch.conflict()),
             result => result,
         }
     }
@@ -368,8 +383,11 @@ impl Active {
 
     /// Returns a watch token for each entity. Call it before the first write.
     pub(super) async fn watch(&self) -> Result<Vec<(Bytes, Watched)>> {
-        let watching =
-            Vec::from_iter(self.branches.values().map(|it| self.step::<Vec<_>>(it, Step::Watch)));
+        let watching = Vec::from_iter(
+            self.branches
+                .values()
+                .map(|it| self.step::<Vec<_>>(it, Step::Watch { time_ms: self.time_ms })),
+        );
         Ok(join_all(watching).await.into_iter().collect::<Result<Vec<_>>>()?.concat())
     }
 

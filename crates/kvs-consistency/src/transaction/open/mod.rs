@@ -165,8 +165,7 @@ impl Open {
     /// Returns a watch token for each entity.
     pub(crate) async fn watch(&mut self, store: &dyn EntityStore) -> Result<Unchanged> {
         let mut watched = Unchanged::new();
-        let names: Vec<_> = self.scopes.keys().cloned().collect();
-        for name in names {
+        for name in self.names() {
             let number = store.transactions().watch(&name).ok_or(DbaError::Unsupported {
                 operation: "watching an entity",
                 on: "in this store, or after its owner has changed",
@@ -178,15 +177,26 @@ impl Open {
         Ok(watched)
     }
 
-    /// Returns whether an entity that the commands see alive has expired at `time_ms`.
-    pub(super) async fn expires_by(&mut self, time_ms: u64) -> Result<bool> {
-        for name in self.scopes.keys() {
-            let header = self.rows.get(&Key::new(&**name, header::CLUSTERING)).await?;
-            if header.as_deref().and_then(header::expires_at_ms).is_some_and(|at| at <= time_ms) {
-                return Ok(true);
-            }
+    /// Returns the names of the locked entities.
+    pub(super) fn names(&self) -> Names {
+        self.scopes.keys().cloned().collect()
+    }
+
+    /// Returns the earliest expiry time of `names`. A missing entity has the time `if_missing`.
+    pub(super) async fn first_expiry(
+        &mut self,
+        names: Names,
+        if_missing: Option<u64>,
+    ) -> Result<Option<u64>> {
+        let mut first = None;
+        for name in names {
+            let header = self.rows.get(&Key::new(&*name, header::CLUSTERING)).await?;
+            first = first
+                .into_iter()
+                .chain(header.as_deref().map_or(if_missing, header::expires_at_ms))
+                .min();
         }
-        Ok(false)
+        Ok(first)
     }
 
     /// Runs a command. A refused command returns `Ok` with a failure reply.
@@ -359,7 +369,7 @@ impl Open {
         time_ms: u64,
         env: &Env,
     ) -> Result<Submitted> {
-        let names = self.scopes.keys().cloned().collect();
+        let names = self.names();
         let mut writes = self.take_writes(store)?;
         writes.check_limits(store, &self.rows, env).await?;
         // A search that begins after the decision must find these keys dirty, even before the finish.
