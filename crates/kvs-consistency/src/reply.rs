@@ -110,6 +110,11 @@ impl Answer {
         Self(Repr::Value(output))
     }
 
+    /// Like [`failed`](Self::failed), for a node [at feature level 5](WireError::at_level_5).
+    pub(crate) fn failed_at_level_5(error: DbaError) -> Self {
+        Self(Repr::Bytes(encode_error(&WireError::at_level_5(error))))
+    }
+
     /// Returns the error of a node that has rejected the command because of its own state, such as a full disk or an upgrade
     /// that it hasn't learned of. It says nothing about earlier attempts, because the node may no longer be the owner.
     pub(crate) fn rejection(&self) -> Option<DbaError> {
@@ -174,7 +179,11 @@ impl Eq for Answer {}
 
 /// Encodes a failure.
 fn encode_failure(failure: &Failure) -> Vec<u8> {
-    let bytes = postcard::to_io(&WireError::from(failure), vec![FAILED, FAILED_VERSION]);
+    encode_error(&WireError::from(failure))
+}
+
+fn encode_error(error: &WireError) -> Vec<u8> {
+    let bytes = postcard::to_io(error, vec![FAILED, FAILED_VERSION]);
     // Writing to a `Vec` doesn't fail. If it did, the reader would reject the truncated reply.
     bytes.unwrap_or_else(|_| vec![FAILED])
 }

@@ -130,6 +130,25 @@ pub(crate) enum WireError {
         problem: String,
     },
     Standby,
+    // Only `at_level_5` uses the following variants.
+    DiskFull {
+        path: String,
+        free: u64,
+        reserve: u64,
+    },
+    MemoryFull {
+        used: u64,
+        limit: u64,
+    },
+    ReplicasFull {
+        nodes: Vec<String>,
+    },
+    WritesBlocked {
+        by: String,
+    },
+    Restoring {
+        reason: String,
+    },
 }
 
 impl From<&Failure> for WireError {
@@ -222,6 +241,20 @@ impl From<&Failure> for WireError {
 }
 
 impl WireError {
+    /// Converts an error for a node at feature level 5, which also knows the refusals that a quick retry can't overcome.
+    pub(crate) fn at_level_5(error: DbaError) -> Self {
+        match error {
+            DbaError::DiskFull { path, free, reserve } => {
+                Self::DiskFull { path: path.display().to_string(), free, reserve }
+            }
+            DbaError::MemoryFull { used, limit } => Self::MemoryFull { used, limit },
+            DbaError::ReplicasFull { nodes } => Self::ReplicasFull { nodes },
+            DbaError::WritesBlocked { by } => Self::WritesBlocked { by },
+            DbaError::Restoring { reason } => Self::Restoring { reason },
+            error => Self::from(&Failure::Dba(error)),
+        }
+    }
+
     fn other(failure: &Failure) -> Self {
         Self::Other {
             reason: failure.to_string(),
@@ -293,6 +326,13 @@ impl WireError {
             }
             Self::Changed { name } => DbaError::Changed { name },
             Self::Standby => DbaError::Standby,
+            Self::DiskFull { path, free, reserve } => {
+                DbaError::DiskFull { path: path.into(), free, reserve }
+            }
+            Self::MemoryFull { used, limit } => DbaError::MemoryFull { used, limit },
+            Self::ReplicasFull { nodes } => DbaError::ReplicasFull { nodes },
+            Self::WritesBlocked { by } => DbaError::WritesBlocked { by },
+            Self::Restoring { reason } => DbaError::Restoring { reason },
             Self::Apart { name, other } => DbaError::Apart { name, other },
             Self::Other { reason, .. } if reason == DbaError::Fenced.to_string() => {
                 DbaError::Fenced
@@ -347,6 +387,22 @@ mod tests {
         let bytes = postcard::to_stdvec(&WireError::from(&failure)).unwrap();
         let back: WireError = postcard::from_bytes(&bytes).unwrap();
         (failure.to_string(), back.into_failure())
+    }
+
+    #[test]
+    fn lasting_refusals_keep_their_type_at_level_5() {
+        for error in [
+            DbaError::DiskFull { path: "data".into(), free: 1, reserve: 2 },
+            DbaError::MemoryFull { used: 2, limit: 1 },
+            DbaError::ReplicasFull { nodes: vec!["n".into()] },
+            DbaError::WritesBlocked { by: "n".into() },
+            DbaError::Restoring { reason: "r".into() },
+        ] {
+            let expected = format!("Dba({error:?})");
+            let bytes = postcard::to_stdvec(&WireError::at_level_5(error)).unwrap();
+            let back: WireError = postcard::from_bytes(&bytes).unwrap();
+            assert_eq!(format!("{:?}", back.into_failure()), expected);
+        }
     }
 
     #[test]

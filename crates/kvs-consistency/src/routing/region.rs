@@ -180,7 +180,7 @@ impl Handler for EntityHandler {
 }
 
 /// Encodes a failure as a reply, or returns it as an error if the region should act on it, for example by rerouting.
-pub(super) fn failure_reply(failure: Failure) -> Reply {
+fn failure_reply(failure: Failure) -> Reply {
     let for_sharding = match &failure {
         Failure::Dba(error) => kvs_sharding::Failure::of_store(error),
         _ => None,

@@ -34,11 +34,10 @@ use parking_lot::RwLock;
 use tokio::sync::Semaphore;
 
 use super::entities::Entities;
-use super::region::{EntityRegion, Reply, failure_reply, unwrap_message};
+use super::region::{EntityRegion, Reply, unwrap_message};
 use super::session;
 use crate::protocol::branch::{BYTES_MAX, Request, Step};
 use crate::protocol::transaction::{names_of, unchanged_of};
-use crate::registry::Failure;
 use crate::reply::Answer;
 use crate::transaction::{Branches, Leases};
 use clients::ClientTransaction;
@@ -134,7 +133,10 @@ impl CrossBucket {
         };
         match answer {
             Ok(answer) => Ok(Raw(session::reply(answer, options.session.as_ref()))),
-            Err(error) => failure_reply(error.into()),
+            Err(error) => match kvs_sharding::Failure::of_store(&error) {
+                Some(failure) => Err(failure),
+                None => Ok(Raw(Answer::failed_at_level_5(error).into_bytes())),
+            },
         }
     }
 
@@ -151,7 +153,7 @@ impl CrossBucket {
         }
         // The coordinator replaces the name with that of an entity.
         let result = result.unwrap_or(Err(DbaError::Changed { name: String::new() }));
-        result.unwrap_or_else(|error| Failure::from(error).into())
+        result.unwrap_or_else(Answer::failed_at_level_5)
     }
 }
 
