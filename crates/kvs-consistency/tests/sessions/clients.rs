@@ -77,14 +77,17 @@ async fn an_idle_transaction_loses_its_locks_and_commits_unless_it_conflicts() {
 #[tokio::test(start_paused = true)]
 async fn an_undeclared_key_may_be_in_another_bucket() {
     let cluster = Cluster::seeded(3, 1).await;
-    let (names, client, options) = (cluster.strangers(3), client(&cluster), CallOptions::default());
-    let (step, _) =
-        client.transaction_on_demand([&*names[0]], &Vec::new(), &options).await.unwrap();
-    for name in &names {
-        step.register::<i64>(name.as_str()).increment(1).await.unwrap();
+    let (client, options) = (client(&cluster), CallOptions::default());
+    let names = Vec::from_iter((0..3).map(|n| cluster.owned_by(n)));
+    for declared in &names {
+        let (step, _) =
+            client.transaction_on_demand([&**declared], &Vec::new(), &options).await.unwrap();
+        for name in &names {
+            step.register::<i64>(name.as_str()).increment(1).await.unwrap();
+        }
+        step.commit().await.unwrap();
     }
-    step.commit().await.unwrap();
-    assert_eq!(balances(&cluster, 1, &names).await, [1; 3]);
+    assert_eq!(balances(&cluster, 1, &names).await, [3; 3]);
 }
 
 /// The coordinator, or the owner of the other bucket, is killed at each millisecond of the commit.

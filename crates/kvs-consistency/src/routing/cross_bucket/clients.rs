@@ -3,7 +3,7 @@
 //! The owner of the lowest name keeps the transaction open under a lease, and runs only the commands that are new in each step.
 //! Without the lease, a step locks the entities again, checks that they are unchanged, and repeats all commands.
 //!
-//! The commit stores its result at the lowest name, where a retry finds it. That name stays locked while the commit may still
+//! The commit stores its result at the lowest name in that owner's bucket, where a retry finds it. That name stays locked while the commit may still
 //! succeed, so a retry that finds no result there has a true conflict.
 
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::protocol::lease::{Granted, LeaseCommand};
 use crate::protocol::transaction::{StepReply, Together, names_of, unchanged_of};
 use crate::registry::Command;
 use crate::reply::{Answer, StoredReply};
-use crate::transaction::{Lease, lease_address};
+use crate::transaction::{Lease, lease_address, refused};
 
 /// A client's transaction between two of its steps.
 pub(super) struct ClientTransaction {
@@ -85,7 +85,7 @@ impl CrossBucket {
                 return Ok(Answer::value(Granted { id, address, seen }));
             }
             LeaseCommand::Acquire(step) => {
-                return self.commit_once(None, &step, digest, options).await;
+                return self.commit_once(name, None, &step, digest, options).await;
             }
             LeaseCommand::Step { id, step } => (id, step),
             LeaseCommand::Release { id } => {
@@ -96,7 +96,7 @@ impl CrossBucket {
         let lease = self.clients.take(id).filter(|lease| lease.names == step.names);
         let (kept, granted) = lease.map(|it| (it.locks, it.granted)).unzip();
         if step.is_last {
-            return self.commit_once(kept, &step, digest, options).await;
+            return self.commit_once(name, kept, &step, digest, options).await;
         }
         let mut locks = self.resume(kept, &step, options).await?;
         let seen = locks.reply_to(&step).await?;
@@ -130,16 +130,22 @@ impl CrossBucket {
         Ok(ClientTransaction { open, applied: Vec::new() })
     }
 
-    /// Runs the last step, unless an earlier attempt with its command id has committed.
+    /// Runs the last step, which was sent to `address`, unless an earlier attempt with its command id has committed.
     async fn commit_once(
         self: &Arc<Self>,
+        address: &[u8],
         kept: Option<ClientTransaction>,
         step: &Together,
         digest: u64,
         options: &CallOptions,
     ) -> Result<Answer> {
-        let (first, answer) =
-            (names_of(&step.names).pop_first().unwrap_or_default(), Answer::value(()));
+        // The client may have added a lower name in another bucket since it began.
+        let (bucket, answer) = (self.bucket_of(address)?, Answer::value(()));
+        let first = names_of(&step.names)
+            .into_iter()
+            .find(|name| self.bucket_of(name).is_ok_and(|it| it == bucket));
+        let first = first
+            .ok_or_else(|| refused("it was sent to a bucket that has none of its entities"))?;
         let committing = async {
             let mut transaction = self.resume(kept, step, options).await?;
             transaction.catch_up(step).await.map_err(not_applied)?;
