@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use kvs::entities::{Bytes, Executor, IdempotentRequest, LockSet, Unchanged};
 use kvs::env::Backoff;
+use kvs::internal::Split;
 use kvs::{CallOptions, Database, DbaError};
 use kvs_frontend::access::users::User;
 use kvs_frontend::port::owners::{may_retry, should_reroute};
@@ -295,6 +296,11 @@ struct TimeLimit {
     began_at_owner: bool,
 }
 
+/// Returns whether the commands of a transaction with these `locks` may wait for other nodes.
+fn spans_buckets(server: &Server, locks: &LockSet) -> bool {
+    Split::is_needed(server.stored_keys(), locks.names().iter().map(Vec::as_slice))
+}
+
 /// Returns the result of a batch that has written `reply`.
 fn conclude(mut reply: Reply, committed: Committed) -> BatchResult {
     committed??;
@@ -367,7 +373,7 @@ async fn run_steps(
                     let mut running = pin!(runner::run(command, call, request));
                     let result = match timeout_at(started + time, &mut running).await {
                         Ok(result) => result,
-                        Err(_) if began_at_owner => {
+                        Err(_) if began_at_owner && !spans_buckets(server, locks) => {
                             return Err(ErrorReply::ran_too_long(time));
                         }
                         Err(_) => running.await,
