@@ -240,8 +240,12 @@ impl Entities for Executor {
         self.0.view()
     }
 
-    fn cross_bucket(&self, options: Option<&mut CallOptions>) -> Option<&Arc<CrossBucket>> {
-        self.0.cross_bucket(options)
+    fn reports_events(&self, options: &CallOptions) -> bool {
+        self.0.reports_events(options)
+    }
+
+    fn cross_bucket(&self) -> Option<&Arc<CrossBucket>> {
+        self.0.cross_bucket()
     }
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {

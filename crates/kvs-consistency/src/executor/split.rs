@@ -1,4 +1,4 @@
-//! Splits a front end's transaction by bucket, so that each owner runs its own steps.
+//! Splits a port's transaction by bucket, so that each owner runs its own steps.
 //!
 //! The steps must not depend on each other's results, and each must stay within one bucket. *Home* is the bucket of the first hot
 //! key, or else the one that is locked last anyway. Its owner calls [`Split::begin`], runs home's steps and commits. If anything
@@ -19,7 +19,7 @@ use crate::protocol::transaction::{Watched, bytes, names_of};
 use crate::routing::{Entities, PartRunner, Parts};
 use crate::transaction::{LockSet, Names, OpenTransaction};
 
-/// Runs the steps that other nodes send to a front end.
+/// Runs the steps that other nodes send to a port.
 #[async_trait]
 pub trait StepRunner: Send + Sync + 'static {
     /// Runs the encoded `steps`, and returns the result of each. Returns `None` if one is refused. It must not commit.
@@ -31,9 +31,9 @@ pub trait StepRunner: Send + Sync + 'static {
     ) -> Option<Vec<Bytes>>;
 }
 
-/// Makes the node of `entities` run the steps of the front end `port`.
+/// Makes the node of `entities` run the steps of `port`.
 pub fn serve_steps(entities: &Executor, port: &str, runner: impl StepRunner) {
-    let Some(node) = entities.cross_bucket(None) else { return };
+    let Some(node) = entities.cross_bucket() else { return };
     let runner = Arc::new(runner);
     let runner: PartRunner = Arc::new(move |Bytes(steps), open, names| {
         let (runner, (transaction, locks)) = (runner.clone(), handles(open, names));
@@ -69,7 +69,7 @@ struct Group {
 }
 
 impl Group {
-    /// Returns the group without its steps. The transaction's `lowest` name redirects retries if the reply is in another group.
+    /// Returns the group's part, still without steps. If it has the transaction's `lowest` name, that redirects retries to home.
     fn part(&self, once: Option<&IdempotentRequest>, lowest: Option<&Vec<u8>>) -> Part {
         let claim = |name, request: &IdempotentRequest| match Some(name) == lowest {
             true => KeyCommand::RedirectReply { request: request.clone() },
@@ -91,6 +91,8 @@ pub struct Split {
     entities: Executor,
     home: Group,
     others: Vec<Group>,
+    /// Whether home's bucket is the last.
+    is_in_order: bool,
 }
 
 /// A transaction whose other buckets are prepared.
@@ -111,7 +113,7 @@ impl Split {
         entities: &Executor,
         mut names: impl Iterator<Item = &'a [u8]> + Clone,
     ) -> bool {
-        let Some(node) = entities.cross_bucket(None) else { return false };
+        let Some(node) = entities.cross_bucket() else { return false };
         node.is_needed(names.clone()) && !names.all(|name| node.is_sole_replica(name))
     }
 
@@ -121,7 +123,7 @@ impl Split {
         keys: impl IntoIterator<Item = KeyUse>,
         unchanged: &[(Bytes, Watched)],
     ) -> Option<Self> {
-        let node = entities.cross_bucket(None)?;
+        let node = entities.cross_bucket()?;
         let (mut groups, mut first_hot, mut previous) = (BTreeMap::<u32, Group>::new(), None, None);
         for KeyUse { step, name, is_hot } in keys {
             let bucket = node.bucket_of(&name).ok()?;
@@ -143,8 +145,14 @@ impl Split {
                 .unchanged
                 .push(watched.clone());
         }
+        let is_in_order = groups.keys().next_back() == Some(&home);
         let home = groups.remove(&home).filter(|_| !groups.is_empty())?;
-        Some(Self { entities: entities.clone(), home, others: groups.into_values().collect() })
+        Some(Self {
+            entities: entities.clone(),
+            home,
+            others: groups.into_values().collect(),
+            is_in_order,
+        })
     }
 
     /// Returns a key of home.
@@ -167,7 +175,8 @@ impl Split {
         options: &CallOptions,
     ) -> Result<Option<Home>> {
         let mut options = options.clone();
-        let Some(node) = self.entities.cross_bucket(Some(&mut options)) else { return Ok(None) };
+        options.reports_events |= self.entities.reports_events(&options);
+        let Some(node) = self.entities.cross_bucket() else { return Ok(None) };
         let lowest = self.others.iter().chain([&self.home]).filter_map(|it| it.names.first()).min();
         let mut others = Vec::with_capacity(self.others.len());
         for group in &self.others {
@@ -177,8 +186,10 @@ impl Split {
         let (home, is_contended) =
             (self.home.part(once, None), self.others.iter().any(|it| it.is_hot));
         let names = names_of(&home.names);
-        let beginning =
-            Box::pin(node.begin_home_last(Parts { home, others, is_contended }, &options));
+        let beginning = Box::pin(node.begin_home_last(
+            Parts { home, others, is_in_order: self.is_in_order, is_contended },
+            &options,
+        ));
         let Some((open, results)) = beginning.await? else { return Ok(None) };
         let steps = self.others.iter().flat_map(|group| group.steps.iter().copied());
         let results =

@@ -1,7 +1,5 @@
 //! The messages of a transaction across buckets. Only nodes send them, each to the owner of a bucket's change log.
 
-use std::time::Duration;
-
 use kvs_core::Result;
 use kvs_core::codec::Bytes;
 use kvs_core::internal::two_phase::BranchId;
@@ -38,8 +36,18 @@ pub(crate) enum Request {
     Finish { id: u64, commits: bool },
     /// Asks the home `id` whether the intent of `branch` counts. Reply: `bool`, or `None` while the transaction may still commit.
     Resolve { id: u64, branch: u64 },
-    /// Locks, runs and prepares a part at the transaction's time, without a lease. Reply: [`PreparedPart`] or [`Setback`].
-    Part { part: Part, home: BranchId, intents: usize, time_ms: u64, patience: Duration },
+    /// Locks, runs and prepares a part at the transaction's time, without a lease. Reply: [`PreparedPart`] or [`PartRefusal`].
+    Part { part: Part, prepare: Prepare, waits: bool },
+}
+
+/// What every intent of a transaction records.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Prepare {
+    pub(crate) home: BranchId,
+    /// The number of its intents.
+    pub(crate) intents: usize,
+    /// The time that its commands see.
+    pub(crate) time_ms: u64,
 }
 
 /// All that a transaction does in one bucket, if its steps don't depend on each other's results.
@@ -49,9 +57,9 @@ pub(crate) struct Part {
     pub(crate) unchanged: Vec<(Bytes, Watched)>,
     /// The commands that claim an idempotency key, each after its entity's name.
     pub(crate) claims: Vec<(Bytes, KeyCommand)>,
-    /// The front end that runs the steps.
+    /// The port that runs the steps.
     pub(crate) port: String,
-    /// The steps, in the encoding of that front end.
+    /// The steps, in the encoding of that port.
     pub(crate) steps: Bytes,
 }
 
@@ -66,10 +74,10 @@ pub(crate) struct PreparedPart {
 
 /// Why a part has changed nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Setback {
+pub(crate) enum PartRefusal {
     /// A lock stayed taken, or an entity expired during the wait. Another attempt may succeed.
     Busy,
-    /// Only the ordinary protocol can tell the result, for example of a refused step or of a retry.
+    /// Only the ordinary protocol can tell the result, for example of a refused step or of a repeated idempotency key.
     Declined,
 }
 
@@ -84,8 +92,8 @@ pub(crate) enum Step {
     Discard,
     /// Confirms the reads of a transaction without writes, and ends the lease. Reply: `()`.
     Confirm,
-    /// Replaces the lease with one of the transaction's `intents`. Reply: `()`.
-    Prepare { home: BranchId, intents: usize, time_ms: u64 },
+    /// Replaces the lease with an intent. Reply: `()`.
+    Prepare(Prepare),
     /// Commits home's writes with the decision, and ends the lease. Reply: `()`.
     Decide { branches: Vec<BranchId> },
     /// Reads the source of a copy or a rename. Reply: [`Exported`].
@@ -141,13 +149,8 @@ mod tests {
             Request::Lock { names: vec![name()], unchanged: vec![(name(), watched)], waits: true };
         let part =
             Part { names: vec![name()], port: "p".to_owned(), steps: name(), ..Part::default() };
-        let part = Request::Part {
-            part,
-            home: home.clone(),
-            intents: 3,
-            time_ms,
-            patience: Duration::from_secs(2),
-        };
+        let prepare = Prepare { home: home.clone(), intents: 2, time_ms };
+        let part = Request::Part { part, prepare: prepare.clone(), waits: true };
         for (request, expected) in [
             (lock, &b"\0\x01\x01n\x01\x01n\x08\x01\x01"[..]),
             (
@@ -157,10 +160,7 @@ mod tests {
             (step(Step::Extend { name: name() }), b"\x01\x07\x01\x01n"),
             (step(Step::Discard), b"\x01\x07\x02"),
             (step(Step::Confirm), b"\x01\x07\x03"),
-            (
-                step(Step::Prepare { home: home.clone(), intents: 2, time_ms }),
-                b"\x01\x07\x04\x01n\x07\x02\x09",
-            ),
+            (step(Step::Prepare(prepare)), b"\x01\x07\x04\x01n\x07\x02\x09"),
             (step(Step::Decide { branches: vec![home] }), b"\x01\x07\x05\x01\x01n\x07"),
             (step(Step::Export { name: name(), time_ms }), b"\x01\x07\x06\x01n\x09"),
             (
@@ -183,7 +183,7 @@ mod tests {
             (Request::Release { id }, b"\x03\x07"),
             (Request::Finish { id, commits: true }, b"\x04\x07\x01"),
             (Request::Resolve { id, branch: 8 }, b"\x05\x07\x08"),
-            (part, b"\x06\x01\x01n\0\0\x01p\x01n\x01n\x07\x03\x09\x02\0"),
+            (part, b"\x06\x01\x01n\0\0\x01p\x01n\x01n\x07\x02\x09\x01"),
         ] {
             assert_eq!(request.to_bytes().unwrap(), [&[1, 1], expected].concat(), "{request:?}");
         }
@@ -192,8 +192,8 @@ mod tests {
             [1, 1, 1, 7, 9, 1, 8]
         );
         let prepared = PreparedPart { id, results: vec![name()], written_bytes: 3 };
-        assert_eq!(Ok::<_, Setback>(prepared).to_bytes().unwrap(), [1, 1, 0, 7, 1, 1, b'n', 3]);
-        assert_eq!(Err::<(), _>(Setback::Declined).to_bytes().unwrap(), [1, 1, 1, 1]);
+        assert_eq!(Ok::<_, PartRefusal>(prepared).to_bytes().unwrap(), [1, 1, 0, 7, 1, 1, b'n', 3]);
+        assert_eq!(Err::<(), _>(PartRefusal::Declined).to_bytes().unwrap(), [1, 1, 1, 1]);
         let ran = Ran { answer: name(), written_bytes: Some(3) };
         assert_eq!(ran.to_bytes().unwrap(), [1, 1, 1, b'n', 1, 3]);
     }

@@ -83,16 +83,22 @@ pub trait Entities: Send + Sync + 'static {
         None
     }
 
-    /// If this is the router of a node, returns the node's part in transactions across buckets, and adapts `options` as
-    /// [`begin`](Self::begin) would. That type is internal to kvs, so a transport keeps the default.
+    /// Returns whether this router adds keyspace events to a call with `options`.
+    /// [`Executor::with_events`](crate::Executor::with_events) has an example of such a router.
+    fn reports_events(&self, _options: &CallOptions) -> bool {
+        false
+    }
+
+    /// If this is the router of a node, returns the node's part in transactions across buckets. That type is internal to kvs, so a
+    /// transport keeps the default.
     ///
     /// ```
     /// # use kvs_consistency::Entities;
     /// fn can_coordinate(router: &dyn Entities) -> bool {
-    ///     router.cross_bucket(None).is_some()
+    ///     router.cross_bucket().is_some()
     /// }
     /// ```
-    fn cross_bucket(&self, _options: Option<&mut CallOptions>) -> Option<&Arc<CrossBucket>> {
+    fn cross_bucket(&self) -> Option<&Arc<CrossBucket>> {
         None
     }
 

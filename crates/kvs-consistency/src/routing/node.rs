@@ -513,7 +513,7 @@ impl Entities for NodeEntities {
         Box::pin(cross_bucket.begin(names, unchanged, options)).await.map(Some)
     }
 
-    fn cross_bucket(&self, _: Option<&mut CallOptions>) -> Option<&Arc<CrossBucket>> {
+    fn cross_bucket(&self) -> Option<&Arc<CrossBucket>> {
         self.cross_bucket.as_ref()
     }
 

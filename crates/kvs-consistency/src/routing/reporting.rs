@@ -115,11 +115,12 @@ impl Entities for Reporting {
         Some(self.inner.clone())
     }
 
-    fn cross_bucket(&self, mut options: Option<&mut CallOptions>) -> Option<&Arc<CrossBucket>> {
-        if let Some(options) = options.as_deref_mut() {
-            options.reports_events |= self.is_on(options);
-        }
-        self.inner.cross_bucket(options)
+    fn reports_events(&self, options: &CallOptions) -> bool {
+        self.is_on(options)
+    }
+
+    fn cross_bucket(&self) -> Option<&Arc<CrossBucket>> {
+        self.inner.cross_bucket()
     }
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {

@@ -49,9 +49,15 @@ pub(crate) struct Reservation {
     reserved: Arc<Mutex<BTreeSet<u64>>>,
 }
 
+impl Reservation {
+    pub(crate) fn release(&self) {
+        self.reserved.lock().remove(&self.home.id);
+    }
+}
+
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.reserved.lock().remove(&self.home.id);
+        self.release();
     }
 }
 
@@ -113,18 +119,18 @@ impl Branches {
             .is_ok_and(|it| it.epoch(&reservation.home.log.0) == Some(reservation.epoch))
     }
 
-    /// Locks `names` without a lease. Returns `None` if that takes longer than `patience`.
+    /// Locks `names` without a lease. Returns `None` if that takes longer than `lock_timeout`.
     pub(crate) async fn begin(
         &self,
         names: Names,
         unchanged: &Unchanged,
-        patience: Option<Duration>,
+        lock_timeout: Option<Duration>,
         options: &CallOptions,
     ) -> Result<Option<Local>> {
         let transactions = self.store.transactions();
         let locking = transactions.begin_all(names.clone(), options);
-        let begun = match patience {
-            Some(patience) => timeout(patience, locking).await,
+        let begun = match lock_timeout {
+            Some(lock_timeout) => timeout(lock_timeout, locking).await,
             None => Ok(locking.await),
         };
         let Ok(begun) = begun else { return Ok(None) };
@@ -250,9 +256,7 @@ impl Branches {
             }
             Step::Discard => return transaction.discard_writes().await.map(Answer::value),
             Step::Confirm => end().await?.submit(store, Vec::new(), env).await?,
-            Step::Prepare { home, intents, time_ms } => {
-                end().await?.prepare(store, branch, home, intents, time_ms, env).await?
-            }
+            Step::Prepare(prepare) => end().await?.prepare(store, branch, prepare, env).await?,
             Step::Decide { branches } => {
                 let decision = Decision { branches }.to_bytes()?;
                 let rows = forget(forgotten).put(Decision::key(branch.id), decision).making_room();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kvs_core::entity::Rows;
 use kvs_core::env::Env;
-use kvs_core::internal::two_phase::{BranchId, Intent, Prepared};
+use kvs_core::internal::two_phase::{Intent, Prepared};
 use kvs_core::limits::check_transaction;
 use kvs_core::{Batch, CallOptions, Dba, EntityStore, Result};
 
@@ -12,6 +12,7 @@ use super::Names;
 use crate::changelog;
 use crate::events::Recorder;
 use crate::expiry_timers;
+use crate::protocol::branch::Prepare;
 use crate::registry::remnants;
 use crate::timers::{self, LogWrites};
 
@@ -67,9 +68,7 @@ impl FinishedWrites {
     pub(super) fn into_intent(
         self,
         mut names: Names,
-        home: BranchId,
-        intents: usize,
-        time_ms: u64,
+        Prepare { home, intents, time_ms }: Prepare,
     ) -> Intent {
         let mut entities = Vec::with_capacity(names.len());
         for (name, batch) in self.batches {

@@ -155,3 +155,21 @@ async fn a_retry_finds_the_reply_wherever_home_is() {
         names.rotate_left(1);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_waiters_for_one_key_leave_the_others_alone() {
+    let (cluster, names) = cluster().await;
+    let (entities, options) = (cluster.entities(0), CallOptions::default());
+    let (free, taken) = ([names[0].clone(), names[2].clone()], &names[..2]);
+    let holder = cluster.entities(1).transaction([&*taken[1]], &options).await.unwrap();
+    let other = async {
+        sleep(Duration::from_millis(100)).await;
+        let sums =
+            tokio::time::timeout(Duration::from_millis(100), increment(entities, &free, None))
+                .await;
+        drop(holder);
+        sums.unwrap().unwrap()
+    };
+    let waiters = join_all((0..300).map(|_| increment(entities, taken, None)));
+    assert_eq!(join(waiters, other).await.1.unwrap(), [1, 1]);
+}

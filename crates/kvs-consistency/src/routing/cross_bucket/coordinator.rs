@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::CrossBucket;
 use crate::protocol::BuildCommand;
-use crate::protocol::branch::{Exported, Granted, Ran, Request, Step, check_bytes};
+use crate::protocol::branch::{Exported, Granted, Prepare, Ran, Request, Step, check_bytes};
 use crate::protocol::transaction::{Unchanged, Watched, bytes};
 use crate::registry::Command;
 use crate::reply::Answer;
@@ -418,8 +418,11 @@ impl Active {
         let ids = Vec::from_iter(others.iter().map(|it| it.id.clone()));
 
         self.phase = Phase::Preparing(home.id.clone());
-        let prepare =
-            Step::Prepare { home: home.id.clone(), intents: ids.len(), time_ms: self.time_ms };
+        let prepare = Step::Prepare(Prepare {
+            home: home.id.clone(),
+            intents: ids.len(),
+            time_ms: self.time_ms,
+        });
         self.step_all(others.into_iter(), prepare).await.map_err(not_applied)?;
 
         self.phase = Phase::Deciding(home.id.clone());
@@ -498,6 +501,6 @@ fn no_ring() -> DbaError {
     retryable("this node has no ring yet")
 }
 
-pub(super) fn busy() -> DbaError {
+fn busy() -> DbaError {
     retryable("too many transactions are waiting for locks")
 }

@@ -1,10 +1,10 @@
-//! Runs a transaction whose steps are known in advance, and don't depend on each other's results.
+//! The fast path of a transaction whose steps are known in advance, and don't depend on each other's results.
 //!
 //! Each bucket but home gets its *part* in one message, and locks, runs and prepares it. Only then does home take its locks, run
 //! its steps and decide. So a hot entity at home is locked as briefly as in a transaction within one bucket.
 //!
-//! That may break the order of locks, so every wait is bounded. If all attempts are busy, or a part is declined, the intents are
-//! discarded and the caller uses the ordinary protocol, which waits in order.
+//! Parts wait for their locks in the order of their buckets. If home isn't the last of those, its wait may deadlock, and is therefore
+//! short. If all attempts are busy, or a part is declined, the caller falls back to the ordinary protocol.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,22 +16,24 @@ use kvs_core::env::uncancelled;
 use kvs_core::internal::two_phase::BranchId;
 use kvs_core::{CallOptions, DbaError, Result};
 use parking_lot::Mutex;
-use tokio::time::timeout;
+use tokio::time::Instant;
 
 use super::CrossBucket;
-use super::coordinator::{BUCKETS_MAX, Phase, busy, not_applied, step_options};
-use crate::protocol::branch::{BYTES_MAX, Part, PreparedPart, Request, Setback, Step, check_bytes};
+use super::coordinator::{BUCKETS_MAX, Phase, not_applied, step_options};
+use crate::protocol::branch::{
+    BYTES_MAX, Part, PartRefusal, Prepare, PreparedPart, Request, Step, check_bytes,
+};
 use crate::protocol::transaction::{names_of, unchanged_of};
 use crate::registry::Command;
 use crate::reply::Answer;
 use crate::transaction::{Local, Names, OpenTransaction, Reservation, TRY_MAX, ended};
 
-/// How long each attempt waits for the locks of a bucket.
-const PATIENCE: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(400)];
+/// How long home waits for its locks in each attempt, if it takes them out of order.
+const HOME_TIMEOUTS: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(400)];
 /// The maximum size of the results of a part.
 const RESULTS_BYTES_MAX: usize = BYTES_MAX / BUCKETS_MAX;
 
-/// Runs the encoded steps of a front end in a transaction on the given entities. Returns their results, or `None` to decline.
+/// Runs the encoded steps of a port in a transaction on the given entities. Returns their results, or `None` to decline.
 pub(crate) type PartRunner = Arc<
     dyn Fn(Bytes, Arc<dyn OpenTransaction>, Names) -> BoxFuture<'static, Option<Vec<Bytes>>>
         + Send
@@ -44,17 +46,48 @@ pub(crate) struct Parts {
     pub(crate) home: Part,
     /// In the order of their buckets.
     pub(crate) others: Vec<Part>,
+    /// Whether home's bucket follows all of those.
+    pub(crate) is_in_order: bool,
     /// Whether one of the others is likely to find its locks taken.
     pub(crate) is_contended: bool,
 }
 
 /// Home with its locks, and the results of each other part.
 type Begun = (Arc<dyn OpenTransaction>, Vec<Vec<Bytes>>);
-/// The result of an attempt, or of one of its stages.
-type Attempted<T> = Result<Result<T, Setback>>;
+
+/// Why an attempt has stopped.
+pub(super) enum Stop {
+    Refused(PartRefusal),
+    Failed(DbaError),
+}
+
+const BUSY: Stop = Stop::Refused(PartRefusal::Busy);
+const DECLINED: Stop = Stop::Refused(PartRefusal::Declined);
+
+impl From<DbaError> for Stop {
+    fn from(error: DbaError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// How an attempt takes its locks.
+#[derive(Clone, Copy)]
+struct Attempt {
+    /// Whether all parts run at once. They then lock in no order, and so don't wait.
+    is_concurrent: bool,
+    home_timeout: Option<Duration>,
+    /// The deadline of all attempts.
+    until: Instant,
+}
+
+impl Attempt {
+    fn remaining(&self, options: &CallOptions) -> CallOptions {
+        options.clone().deadline(self.until.saturating_duration_since(Instant::now()))
+    }
+}
 
 impl CrossBucket {
-    /// Makes this node run the parts of the front end `port`.
+    /// Makes this node run the parts of `port`.
     pub(crate) fn serve_parts(&self, port: &str, runner: PartRunner) {
         self.ports.write().insert(port.to_owned(), runner);
     }
@@ -74,20 +107,24 @@ impl CrossBucket {
             return Ok(None);
         }
         let (parts, options) = (Arc::new(parts), step_options(options)?);
-        // Parts that run concurrently lock in no order, so they don't wait.
-        let concurrently =
-            (parts.others.len() > 1 && !parts.is_contended).then_some((true, PATIENCE[0]));
-        for (is_concurrent, patience) in
-            concurrently.into_iter().chain(PATIENCE.map(|it| (false, it)))
+        let until = Instant::now() + self.region.deadline(&options);
+        let concurrent =
+            (parts.others.len() > 1 && !parts.is_contended).then_some((true, HOME_TIMEOUTS[0]));
+        for (is_concurrent, timeout) in
+            concurrent.into_iter().chain(HOME_TIMEOUTS.map(|it| (false, it)))
         {
-            match self.attempt(&parts, is_concurrent, self.region.stretch(patience), &options).await
+            let home_timeout = (!parts.is_in_order).then(|| self.region.stretch(timeout));
+            match self
+                .attempt(&parts, Attempt { is_concurrent, home_timeout, until }, &options)
+                .await
             {
-                Ok(Ok(begun)) => return Ok(Some(begun)),
-                Ok(Err(Setback::Busy)) => {}
-                Ok(Err(Setback::Declined)) | Err(DbaError::Changed { .. } | DbaError::Limit(_)) => {
-                    break;
-                }
-                Err(error) => return Err(not_applied(error)),
+                Ok(begun) => return Ok(Some(begun)),
+                Err(Stop::Refused(PartRefusal::Busy)) => {}
+                Err(
+                    Stop::Refused(PartRefusal::Declined)
+                    | Stop::Failed(DbaError::Changed { .. } | DbaError::Limit(_)),
+                ) => break,
+                Err(Stop::Failed(error)) => return Err(not_applied(error)),
             }
         }
         Ok(None)
@@ -96,40 +133,32 @@ impl CrossBucket {
     async fn attempt(
         self: &Arc<Self>,
         parts: &Arc<Parts>,
-        is_concurrent: bool,
-        patience: Duration,
+        attempt: Attempt,
         options: &CallOptions,
-    ) -> Attempted<Begun> {
-        let Some(reservation) = self.branches.reserve(self.log_of_part(&parts.home)?) else {
-            return Ok(Err(Setback::Declined));
-        };
-        let (node, time_ms) = (self.clone(), self.env.clock.now_ms());
+    ) -> Result<Begun, Stop> {
+        let reservation = self.branches.reserve(self.log_of_part(&parts.home)?).ok_or(DECLINED)?;
+        let (shared, time_ms) = (parts.clone(), self.env.clock.now_ms());
         let mut intents = Intents {
-            phase: Phase::Preparing(reservation.home.clone()),
-            reservation: Some(reservation),
-            node,
+            node: self.clone(),
             options: options.clone(),
+            phase: Phase::Preparing(reservation.home.clone()),
+            reservation,
             branches: Vec::new(),
             written_bytes: 0,
         };
         // The intent of a cancelled caller would block its keys until recovery finds it.
-        let shared = parts.clone();
         let preparing = async move {
-            let prepared =
-                intents.prepare_all(&shared.others, is_concurrent, (time_ms, patience)).await;
-            (intents, prepared)
+            let results = intents.prepare_all(&shared.others, attempt, time_ms).await?;
+            Ok::<_, Stop>((intents, results))
         };
-        let (intents, prepared) = uncancelled(Box::pin(preparing)).await;
-        let results = match prepared? {
-            Ok(results) => results,
-            Err(setback) => return Ok(Err(setback)),
-        };
-        let locked = self.lock_part(&parts.home, (time_ms, patience), options).await?;
-        let is_intact = intents.reservation.as_ref().is_some_and(|it| self.branches.is_intact(it));
-        Ok(locked.and_then(|transaction| {
-            let home = Home { transaction, intents: Mutex::new(Some(intents)) };
-            is_intact.then(|| (Arc::new(home) as _, results)).ok_or(Setback::Busy)
-        }))
+        let (intents, results) = uncancelled(Box::pin(preparing)).await?;
+        let transaction = self
+            .lock_part(&parts.home, time_ms, attempt.home_timeout, &attempt.remaining(options))
+            .await?;
+        if !self.branches.is_intact(&intents.reservation) {
+            return Err(BUSY);
+        }
+        Ok((Arc::new(HomeBranch { transaction, intents: Mutex::new(Some(intents)) }), results))
     }
 
     fn log_of_part(&self, part: &Part) -> Result<Bytes> {
@@ -140,26 +169,24 @@ impl CrossBucket {
     async fn lock_part(
         &self,
         part: &Part,
-        (time_ms, patience): (u64, Duration),
+        time_ms: u64,
+        lock_timeout: Option<Duration>,
         options: &CallOptions,
-    ) -> Attempted<Arc<Local>> {
+    ) -> Result<Arc<Local>, Stop> {
         let (names, unchanged) = (names_of(&part.names), unchanged_of(&part.unchanged));
-        let Some(transaction) =
-            self.branches.begin(names, &unchanged, Some(patience), options).await?
-        else {
-            return Ok(Err(Setback::Busy));
-        };
+        let transaction =
+            self.branches.begin(names, &unchanged, lock_timeout, options).await?.ok_or(BUSY)?;
         if !transaction.freeze_in_past(time_ms).await? {
-            return Ok(Err(Setback::Busy));
+            return Err(BUSY);
         }
         for (name, claim) in &part.claims {
             let answer =
                 transaction.run(&name.0.as_slice().into(), Command::Key(claim.clone())).await?;
             if answer.failure().is_some() {
-                return Ok(Err(Setback::Declined));
+                return Err(DECLINED);
             }
         }
-        Ok(Ok(Arc::new(transaction)))
+        Ok(Arc::new(transaction))
     }
 
     /// Serves [`Request::Part`], as the branch `own`.
@@ -167,29 +194,20 @@ impl CrossBucket {
         &self,
         own: BranchId,
         part: Part,
-        home: BranchId,
-        intents: usize,
-        (time_ms, patience): (u64, Duration),
+        prepare: Prepare,
+        waits: bool,
         options: &CallOptions,
-    ) -> Attempted<PreparedPart> {
-        let Some(runner) = self.ports.read().get(&part.port).cloned() else {
-            return Ok(Err(Setback::Declined));
-        };
-        let transaction = match self.lock_part(&part, (time_ms, patience), options).await? {
-            Ok(transaction) => transaction,
-            Err(setback) => return Ok(Err(setback)),
-        };
+    ) -> Result<PreparedPart, Stop> {
+        let runner = self.ports.read().get(&part.port).cloned().ok_or(DECLINED)?;
+        let transaction =
+            self.lock_part(&part, prepare.time_ms, (!waits).then_some(TRY_MAX), options).await?;
         let results = runner(part.steps, transaction.clone(), names_of(&part.names)).await;
         let size = |results: &Vec<Bytes>| results.iter().map(|it| it.0.len()).sum::<usize>();
-        let Some(results) = results.filter(|it| size(it) <= RESULTS_BYTES_MAX) else {
-            return Ok(Err(Setback::Declined));
-        };
+        let results = results.filter(|it| size(it) <= RESULTS_BYTES_MAX).ok_or(DECLINED)?;
         let written_bytes = transaction.written_bytes().await.unwrap_or(0);
         check_bytes(written_bytes)?;
-        self.branches
-            .run_step(&transaction, &own, Step::Prepare { home, intents, time_ms }, &[], options)
-            .await?;
-        Ok(Ok(PreparedPart { id: own.id, results, written_bytes }))
+        self.branches.run_step(&transaction, &own, Step::Prepare(prepare), &[], options).await?;
+        Ok(PreparedPart { id: own.id, results, written_bytes })
     }
 }
 
@@ -197,66 +215,51 @@ impl CrossBucket {
 struct Intents {
     node: Arc<CrossBucket>,
     options: CallOptions,
-    /// Present until this is dropped.
-    reservation: Option<Reservation>,
+    reservation: Reservation,
     branches: Vec<BranchId>,
     written_bytes: usize,
     phase: Phase,
 }
 
 impl Intents {
-    fn home(&self) -> Result<BranchId> {
-        self.reservation.as_ref().map(|it| it.home.clone()).ok_or_else(ended)
-    }
-
     /// Prepares `parts`, and returns the results of each.
     async fn prepare_all(
         &mut self,
         parts: &[Part],
-        is_concurrent: bool,
-        (time_ms, patience): (u64, Duration),
-    ) -> Attempted<Vec<Vec<Bytes>>> {
-        let (node, options, home) = (&self.node.clone(), &self.options.clone(), &self.home()?);
-        let waiting = timeout(node.region.deadline(options), node.waiting.acquire());
-        let _permit = waiting.await.map_err(|_elapsed| busy())?;
-        let (at_once, patience) =
-            if is_concurrent { (parts.len(), TRY_MAX) } else { (1, patience) };
-        let prepare = async |part: &Part| {
-            let request = Request::Part {
-                part: part.clone(),
-                home: home.clone(),
-                intents: parts.len(),
-                time_ms,
-                patience,
-            };
+        attempt: Attempt,
+        time_ms: u64,
+    ) -> Result<Vec<Vec<Bytes>>, Stop> {
+        let (node, options) = (&self.node.clone(), &self.options.clone());
+        let prepare =
+            &Prepare { home: self.reservation.home.clone(), intents: parts.len(), time_ms };
+        // A transaction without a permit can still take free locks.
+        let permit = node.waiting.try_acquire().ok().filter(|_| !attempt.is_concurrent);
+        let waits = permit.is_some();
+        let send = async |part: &Part| {
             let log = node.log_of_part(part)?;
-            let reply: Result<PreparedPart, Setback> = node.ask(&log, request, options).await?;
-            Ok(reply.map(|prepared| (log, prepared)))
+            let request = Request::Part { part: part.clone(), prepare: prepare.clone(), waits };
+            let reply: Result<PreparedPart, PartRefusal> =
+                node.ask(&log, request, &attempt.remaining(options)).await?;
+            Ok::<_, Stop>((log, reply.map_err(Stop::Refused)?))
         };
-        let (mut results, mut failure) = (Vec::new(), None);
-        for wave in parts.chunks(at_once) {
-            for reply in join_all(Vec::from_iter(wave.iter().map(prepare))).await {
-                match reply {
-                    Ok(Ok((log, prepared))) => {
-                        self.branches.push(BranchId { log, id: prepared.id });
-                        self.written_bytes += prepared.written_bytes;
-                        results.push(prepared.results);
-                    }
-                    Ok(Err(setback)) => _ = failure.get_or_insert(Ok(Err(setback))),
-                    Err(error) => failure = Some(Err(error)),
-                }
+        let mut results = Vec::new();
+        for wave in parts.chunks(if attempt.is_concurrent { parts.len() } else { 1 }) {
+            let replies = join_all(Vec::from_iter(wave.iter().map(send))).await;
+            for (log, prepared) in replies.iter().flatten() {
+                self.branches.push(BranchId { log: log.clone(), id: prepared.id });
+                self.written_bytes += prepared.written_bytes;
             }
-            if let Some(failure) = failure {
-                return failure;
+            for reply in replies {
+                results.push(reply?.1.results);
             }
         }
-        Ok(Ok(results))
+        Ok(results)
     }
 
     /// Commits home's `transaction` with the decision.
     async fn decide(mut self, transaction: Arc<Local>) -> Result<()> {
         check_bytes(self.written_bytes + transaction.written_bytes().await.unwrap_or(0))?;
-        let (node, home) = (self.node.clone(), self.home()?);
+        let (node, home) = (self.node.clone(), self.reservation.home.clone());
         self.phase = Phase::Deciding(home.clone());
         let (decide, forgotten) =
             (Step::Decide { branches: self.branches.clone() }, node.recovery.take_finished(&home));
@@ -270,20 +273,22 @@ impl Intents {
 impl Drop for Intents {
     fn drop(&mut self) {
         // Home gives no verdict while the id is reserved.
-        self.reservation = None;
-        let phase = std::mem::replace(&mut self.phase, Phase::Done);
-        self.node.abandon(std::mem::take(&mut self.branches), phase);
+        self.reservation.release();
+        if !self.branches.is_empty() {
+            let phase = std::mem::replace(&mut self.phase, Phase::Done);
+            self.node.abandon(std::mem::take(&mut self.branches), phase);
+        }
     }
 }
 
 /// Home's part of a transaction whose other parts are prepared.
-struct Home {
+struct HomeBranch {
     transaction: Arc<Local>,
     intents: Mutex<Option<Intents>>,
 }
 
 #[async_trait]
-impl OpenTransaction for Home {
+impl OpenTransaction for HomeBranch {
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
         self.transaction.run(name, command).await
     }

@@ -12,8 +12,8 @@
 //! A branch with an old intent asks home. Once home has lost its lease, no decision means abort. The crate `kvs-model` has a model of
 //! this protocol.
 //!
-//! A client never coordinates. It sends its steps to a node (`clients.rs`). A front end that knows all steps in advance takes a
-//! shorter way (`home_last.rs`).
+//! A client never coordinates. It sends its steps to a node (`clients.rs`). A port that knows all steps in advance takes the
+//! fast path (`home_last.rs`).
 
 mod clients;
 mod coordinator;
@@ -36,11 +36,12 @@ use tokio::sync::Semaphore;
 use super::entities::Entities;
 use super::region::{EntityRegion, Reply, unwrap_message};
 use super::session;
-use crate::protocol::branch::{BYTES_MAX, Request, Step};
+use crate::protocol::branch::{BYTES_MAX, PartRefusal, PreparedPart, Request, Step};
 use crate::protocol::transaction::{names_of, unchanged_of};
 use crate::reply::Answer;
 use crate::transaction::{Branches, Leases};
 use clients::ClientTransaction;
+use home_last::Stop;
 pub(crate) use home_last::{PartRunner, Parts};
 use recovery::Recovery;
 
@@ -55,7 +56,7 @@ pub struct CrossBucket {
     env: Env,
     branches: Branches,
     clients: Leases<ClientTransaction>,
-    /// The front ends that run parts, by name.
+    /// The ports that run parts, by name.
     ports: RwLock<BTreeMap<String, PartRunner>>,
     waiting: Semaphore,
     recovery: Recovery,
@@ -124,11 +125,15 @@ impl CrossBucket {
             Request::Resolve { id, branch: asking } => {
                 branches.verdict(&branch(id), asking, options).await.map(Answer::value)
             }
-            Request::Part { part, home, intents, time_ms, patience } => {
+            Request::Part { part, prepare, waits } => {
                 let own = branch(branches.new_id());
-                Box::pin(self.prepare_part(own, part, home, intents, (time_ms, patience), options))
-                    .await
-                    .map(Answer::value)
+                match Box::pin(self.prepare_part(own, part, prepare, waits, options)).await {
+                    Ok(prepared) => Ok(Answer::value(Ok::<_, PartRefusal>(prepared))),
+                    Err(Stop::Refused(refusal)) => {
+                        Ok(Answer::value(Err::<PreparedPart, _>(refusal)))
+                    }
+                    Err(Stop::Failed(error)) => Err(error),
+                }
             }
         };
         match answer {

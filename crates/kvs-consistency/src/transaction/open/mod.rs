@@ -24,6 +24,7 @@ use super::writes::FinishedWrites;
 use super::{Names, refused};
 use crate::changelog;
 use crate::events::{Recorder, publish_after};
+use crate::protocol::branch::Prepare;
 use crate::protocol::transaction::{Unchanged, Watched};
 use crate::protocol::{BuildCommand, KeyCommand};
 use crate::registry::{Command, DataType};
@@ -359,14 +360,12 @@ impl Open {
         Ok(publish_after(self.submitted(store, writes.batches, result), writes.recorder))
     }
 
-    /// Submits the writes as the intent of `branch`, whose commands saw the time `time_ms`.
+    /// Submits the writes as the intent of `branch`.
     pub(super) async fn prepare(
         mut self,
         store: &dyn EntityStore,
         branch: &BranchId,
-        home: BranchId,
-        intents: usize,
-        time_ms: u64,
+        prepare: Prepare,
         env: &Env,
     ) -> Result<Submitted> {
         let names = self.names();
@@ -375,7 +374,7 @@ impl Open {
         // A search that begins after the decision must find these keys dirty, even before the finish.
         let mut log_writes = changelog::writes_for(store, &writes.logged, env).await?;
         let frees_space = writes.batches.iter().all(|(_, batch)| batch.makes_room());
-        let intent = writes.into_intent(names, home, intents, time_ms).to_bytes()?;
+        let intent = writes.into_intent(names, prepare).to_bytes()?;
         let row = Batch::new().put(Intent::key(branch.id), intent);
         let row = if frees_space { row.making_room() } else { row };
         log_writes.insert(0, (branch.log(), row));
