@@ -230,3 +230,14 @@ async fn a_watched_key_that_expires_during_the_wait_for_another_has_changed() {
         assert!(matches!(begun.err(), Some(DbaError::Changed { .. })), "{watched}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_long_deadline_does_not_hold_locks_for_longer() {
+    let cluster = Cluster::seeded(3, 1).await;
+    let (names, options) = ([0, 1].map(|n| cluster.owned_by(n)), CallOptions::default());
+    let _holder = cluster.entities(0).transaction([&*names[0]], &options).await.unwrap();
+    let patient = options.deadline(Duration::from_secs(70));
+    let begun =
+        timeout(Duration::from_secs(20), cluster.entities(2).transaction(names, &patient)).await;
+    assert!(begun.unwrap().is_err_and(|it| it.is_retryable()));
+}

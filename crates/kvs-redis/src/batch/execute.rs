@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use kvs::entities::{Bytes, Executor, IdempotentRequest, LockSet, Unchanged};
 use kvs::env::Backoff;
-use kvs::internal::Split;
 use kvs::{CallOptions, Database, DbaError};
 use kvs_frontend::access::users::User;
 use kvs_frontend::port::owners::{may_retry, should_reroute};
@@ -290,15 +289,10 @@ fn running_time(options: &CallOptions) -> Duration {
 #[derive(Clone, Copy)]
 struct TimeLimit {
     time: Duration,
-    /// Whether the transaction began on the node of a ring that owned its keys. There a command waits for no other node, so if it
+    /// Whether the transaction began on the node of a ring that owned its keys. There a command rarely waits for another node, so if it
     /// is late, it needs a longer deadline, even if the node has lost the keys since. Elsewhere the cause may be an outage, and each
     /// step has its own deadline.
     began_at_owner: bool,
-}
-
-/// Returns whether the commands of a transaction with these `locks` may wait for other nodes.
-fn spans_buckets(server: &Server, locks: &LockSet) -> bool {
-    Split::is_needed(server.stored_keys(), locks.names().iter().map(Vec::as_slice))
 }
 
 /// Returns the result of a batch that has written `reply`.
@@ -373,7 +367,7 @@ async fn run_steps(
                     let mut running = pin!(runner::run(command, call, request));
                     let result = match timeout_at(started + time, &mut running).await {
                         Ok(result) => result,
-                        Err(_) if began_at_owner && !spans_buckets(server, locks) => {
+                        Err(_) if began_at_owner => {
                             return Err(ErrorReply::ran_too_long(time));
                         }
                         Err(_) => running.await,

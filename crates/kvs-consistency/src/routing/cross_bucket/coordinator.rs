@@ -78,7 +78,7 @@ impl CrossBucket {
             wanted.entry(bucket).or_insert(empty).unchanged.push((bytes(name), *watched));
         }
         at_most(BUCKETS, wanted.len(), BUCKETS_MAX)?;
-        let (node, mut options) = (self.clone(), step_options(options)?);
+        let (node, mut options) = (self.clone(), self.step_options(options)?);
         // A store recognizes an import by its checkpoint, which only one branch locks.
         if names.iter().any(|name| name.starts_with(IMPORT_PREFIX)) {
             options.restore = options.restore.filter(|job| *job != PULL_JOB).or(Some(IMPORT_JOB));
@@ -94,6 +94,16 @@ impl CrossBucket {
         }
         open.leases.lock().until = Some(Instant::now() + self.region.stretch(AGE_MAX));
         Ok(open)
+    }
+
+    /// Returns the options for the steps of a call. Each step must know its own outcome, so none is deferred to a pipeline.
+    pub(super) fn step_options(&self, options: &CallOptions) -> Result<CallOptions> {
+        let mut options = options.clone();
+        options.command = None;
+        // A wait in one bucket holds the locks in the others.
+        options.deadline = options.deadline.map(|it| it.min(self.region.stretch(AGE_MAX)));
+        options.pending.take().map_or(Ok(()), |pending| pending.forward())?;
+        Ok(options)
     }
 
     /// Returns the bucket of the entity `name`, and a request for no entities there.
@@ -479,14 +489,6 @@ impl OpenTransaction for Coordinator {
     async fn has_conflict(&self) -> bool {
         self.0.lock().await.as_ref().is_err_and(DbaError::is_conflict)
     }
-}
-
-/// Returns the options for the steps of a call. Each step must know its own outcome, so none is deferred to a pipeline.
-pub(super) fn step_options(options: &CallOptions) -> Result<CallOptions> {
-    let mut options = options.clone();
-    options.command = None;
-    options.pending.take().map_or(Ok(()), |pending| pending.forward())?;
-    Ok(options)
 }
 
 /// Converts the error of a step before the decision. Whatever that step has done, the transaction has changed nothing.

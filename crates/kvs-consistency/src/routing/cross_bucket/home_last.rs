@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::CrossBucket;
-use super::coordinator::{BUCKETS_MAX, Phase, not_applied, step_options};
+use super::coordinator::{BUCKETS_MAX, Phase, not_applied};
 use crate::protocol::branch::{
     BYTES_MAX, Part, PartRefusal, Prepare, PreparedPart, Request, Step, check_bytes,
 };
@@ -106,7 +106,7 @@ impl CrossBucket {
         if parts.others.len() >= BUCKETS_MAX {
             return Ok(None);
         }
-        let (parts, options) = (Arc::new(parts), step_options(options)?);
+        let (parts, options) = (Arc::new(parts), self.step_options(options)?);
         let until = Instant::now() + self.region.deadline(&options);
         let concurrent =
             (parts.others.len() > 1 && !parts.is_contended).then_some((true, HOME_TIMEOUTS[0]));
