@@ -39,16 +39,21 @@ async fn cluster() -> (Arc<Cluster>, Vec<String>) {
     (cluster, names)
 }
 
-/// Increments `names`, of which only the first is at home. Returns the sums, unless an ordinary transaction is needed.
+/// Splits one step on each of `names`, of which only the first is at home.
+fn split(entities: &Executor, names: &[String]) -> Split {
+    let keys = names.iter().enumerate();
+    let keys =
+        keys.map(|(step, name)| KeyUse { step, name: name.as_str().into(), is_hot: step == 0 });
+    Split::new(entities, keys, &[]).unwrap()
+}
+
+/// Increments `names`. Returns the sums, unless an ordinary transaction is needed.
 async fn increment(
     entities: &Executor,
     names: &[String],
     once: Option<&IdempotentRequest>,
 ) -> Result<Option<Vec<i64>>> {
-    let keys = names.iter().enumerate();
-    let keys =
-        keys.map(|(step, name)| KeyUse { step, name: name.as_str().into(), is_hot: step == 0 });
-    let split = Split::new(entities, keys, &[]).unwrap();
+    let split = split(entities, names);
     let encode =
         |steps: &[usize]| Vec::from_iter(steps.iter().map(|it| names[*it].clone())).to_bytes();
     let Some(home) = split.begin("test", &encode, once, &CallOptions::default()).await? else {
@@ -172,4 +177,27 @@ async fn the_waiters_for_one_key_leave_the_others_alone() {
     };
     let waiters = join_all((0..300).map(|_| increment(entities, taken, None)));
     assert_eq!(join(waiters, other).await.1.unwrap(), [1, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ttl_counts_from_the_end_of_a_long_wait() {
+    let (cluster, names) = cluster().await;
+    let (entities, options, second) =
+        (cluster.entities(0), CallOptions::default(), Duration::from_secs(1));
+    let holder = cluster.entities(1).transaction([&*names[1]], &options).await.unwrap();
+    let release = async {
+        sleep(2 * second).await;
+        cluster.clock.advance(2 * second);
+        drop(holder);
+    };
+    let (split, encode) =
+        (split(entities, &names[..2]), |_: &[usize]| names[1..2].to_vec().to_bytes());
+    let home =
+        join(split.begin("test", &encode, None, &options), release).await.0.unwrap().unwrap();
+    let lock = home.transaction.register::<i64>(&*names[0]);
+    lock.set_until(&7, kvs_collections::register::Condition::Always, Expiry::After(second))
+        .await
+        .unwrap();
+    home.transaction.commit().await.unwrap();
+    assert_eq!(balances(&cluster, 2, &names).await, [7, 1, 0]);
 }

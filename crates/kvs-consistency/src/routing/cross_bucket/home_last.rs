@@ -30,6 +30,8 @@ use crate::transaction::{Local, Names, OpenTransaction, Reservation, TRY_MAX, en
 
 /// How long home waits for its locks in each attempt, if it takes them out of order.
 const HOME_TIMEOUTS: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(400)];
+/// How old the transaction's time may be once it has all locks. An older one would shorten the TTLs that it sets.
+const TIME_AGE_MAX: Duration = Duration::from_millis(500);
 /// The maximum size of the results of a part.
 const RESULTS_BYTES_MAX: usize = BYTES_MAX / BUCKETS_MAX;
 
@@ -137,7 +139,7 @@ impl CrossBucket {
         options: &CallOptions,
     ) -> Result<Begun, Stop> {
         let reservation = self.branches.reserve(self.log_of_part(&parts.home)?).ok_or(DECLINED)?;
-        let (shared, time_ms) = (parts.clone(), self.env.clock.now_ms());
+        let (shared, time_ms, started) = (parts.clone(), self.env.clock.now_ms(), Instant::now());
         let mut intents = Intents {
             node: self.clone(),
             options: options.clone(),
@@ -155,7 +157,9 @@ impl CrossBucket {
         let transaction = self
             .lock_part(&parts.home, time_ms, attempt.home_timeout, &attempt.remaining(options))
             .await?;
-        if !self.branches.is_intact(&intents.reservation) {
+        if !self.branches.is_intact(&intents.reservation)
+            || started.elapsed() > self.region.stretch(TIME_AGE_MAX)
+        {
             return Err(BUSY);
         }
         Ok((Arc::new(HomeBranch { transaction, intents: Mutex::new(Some(intents)) }), results))
