@@ -243,9 +243,6 @@ impl ErrorReply {
     }
 }
 
-/// The way out of `CROSSSLOT`.
-const UPGRADE: &str = "this needs feature level 5, so upgrade all nodes and run `kvs ring upgrade`";
-
 impl From<DbaError> for ErrorReply {
     fn from(error: DbaError) -> Self {
         match &error {
@@ -257,13 +254,13 @@ impl From<DbaError> for ErrorReply {
             }
             DbaError::Standby => Self::with_cause("READONLY ", error).with_detail(Detail::Limit),
             DbaError::Apart { name, other } if has_database(name) || has_database(other) => {
-                Self::new(format!(
-                    "CROSSSLOT Keys of different databases can't be changed atomically; nothing was changed; {UPGRADE}"
-                ))
+                Self::new(
+                    "CROSSSLOT Keys of different databases can't be changed atomically; upgrade all nodes and run \
+                     `kvs ring upgrade`; nothing was changed",
+                )
             }
             DbaError::Apart { .. } => Self::new(format!(
-                "CROSSSLOT Keys in request don't hash to the same slot: {error}; {UPGRADE}; until then, give the keys the same \
-                 {{hash tag}}, or add /1 to the Redis URL to use database 1"
+                "CROSSSLOT Keys in request don't hash to the same slot: {error}; you can also add /1 to the Redis URL to use database 1"
             )),
             _ => {
                 let reply = Self::with_outcome(&error, error.outcome(), error.is_retryable());
