@@ -304,7 +304,7 @@ mod node {
     use kvs_rng::node::{OverdueTransaction, TransactionReport};
 
     fields! { OverdueTransaction { id, age, home, has_majority, down, has_all_intents, names, .. } }
-    fields! { TransactionReport { intents, oldest_age, overdue, outcomes, .. } }
+    fields! { TransactionReport { intents, oldest_age, overdue, outcomes, unanswered, .. } }
     methods! { Node { local_transactions, transactions } }
     variants! { ClusterKeyError { Invalid, Unprotected, NotAccepted, StillInUse, .. } }
     fields! { KeyFingerprints { sending, alternates, .. } }

@@ -34,6 +34,8 @@ pub struct TransactionList {
     pub overdue: Vec<ListedTransaction>,
     /// Whether each of the last such transactions has committed, by its id.
     pub committed: BTreeMap<String, bool>,
+    /// The names of the members that seem to be up, but didn't answer. The list lacks their transactions.
+    pub unanswered: Vec<String>,
 }
 
 /// An overdue transaction.
@@ -78,6 +80,11 @@ impl TransactionList {
         Self {
             overdue: report.overdue.iter().map(list).collect(),
             committed: report.outcomes.iter().map(|(id, it)| (hex(*id), *it)).collect(),
+            unanswered: report
+                .unanswered
+                .iter()
+                .map(|id| name(*id).unwrap_or_else(|| id.to_string()))
+                .collect(),
         }
     }
 }

@@ -39,6 +39,8 @@ pub struct TransactionReport {
     pub overdue: Vec<OverdueTransaction>,
     /// Whether each of the last overdue transactions has committed, by its id. A node forgets these when it restarts.
     pub outcomes: BTreeMap<u64, bool>,
+    /// The members that seem to be up, but didn't answer. The report lacks their transactions.
+    pub unanswered: Vec<NodeId>,
 }
 
 /// A transaction whose intents still lock keys.
@@ -63,12 +65,16 @@ pub struct OverdueTransaction {
 
 impl TransactionReport {
     fn new(
-        reports: impl IntoIterator<Item = IntentReport>,
+        replies: impl IntoIterator<Item = (NodeId, Option<IntentReport>)>,
         layout: &Layout,
         is_up: impl Fn(NodeId) -> bool,
     ) -> Self {
         let (mut all, mut overdue) = (Self::default(), BTreeMap::new());
-        for report in reports {
+        for (member, report) in replies {
+            let Some(report) = report else {
+                all.unanswered.push(member);
+                continue;
+            };
             all.intents += report.count;
             all.oldest_age = all.oldest_age.max(Duration::from_millis(report.oldest_age_ms));
             all.outcomes.extend(report.outcomes);
@@ -131,17 +137,19 @@ impl Node {
         let Some(layout) = self.layout().filter(|it| it.level() >= Level::V5) else {
             return TransactionReport::default();
         };
-        let up = layout.members().values().filter(|it| self.seems_up(it.id));
-        let asked = Vec::from_iter(up.map(|it| self.intents_of(it, false, ASK_TIMEOUT)));
-        let reports = join_all(asked).await.into_iter().flatten();
-        TransactionReport::new(reports, &layout, |node| self.seems_up(node))
+        let up = Vec::from_iter(layout.members().values().filter(|it| self.seems_up(it.id)));
+        let asked = Vec::from_iter(up.iter().map(|it| self.intents_of(it, false, ASK_TIMEOUT)));
+        let reports = join_all(asked).await;
+        let replies = up.iter().map(|it| it.id).zip(reports);
+        TransactionReport::new(replies, &layout, |node| self.seems_up(node))
     }
 
     /// Like [`transactions`](Self::transactions), which has an example, but only for the buckets that this node owns. It may
     /// block while the disk hangs.
     pub fn local_transactions(&self) -> TransactionReport {
         let Some(layout) = self.layout() else { return TransactionReport::default() };
-        TransactionReport::new([self.logs.intent_report()], &layout, |node| self.seems_up(node))
+        let reply = (self.id, Some(self.logs.intent_report()));
+        TransactionReport::new([reply], &layout, |node| self.seems_up(node))
     }
 
     /// Waits until no member has an intent. `layout` blocks writes, so there are no new ones. Returns `false` at `until`.
@@ -205,10 +213,18 @@ mod tests {
     }
 
     #[test]
+    fn a_member_that_does_not_answer_is_reported() {
+        let replies = [(node(0).id, Some(IntentReport::default())), (node(1).id, None)];
+        let report = TransactionReport::new(replies, &third_joins(4).0, |_| true);
+        assert_eq!(report.unanswered, [node(1).id]);
+    }
+
+    #[test]
     fn a_transaction_has_all_intents_only_if_each_bucket_reports_one() {
         let layout = third_joins(4).0.apply(&Change::Join(node(2))).unwrap();
         for (buckets, has_all_intents) in [(&[1][..], false), (&[1, 1], false), (&[1, 2], true)] {
-            let reports = buckets.iter().map(|it| methods::decode(&encoded(*it)).unwrap());
+            let reports =
+                buckets.iter().map(|it| (node(0).id, methods::decode(&encoded(*it)).ok()));
             let report = TransactionReport::new(reports, &layout, |id| id == node(0).id);
             let [found] = &report.overdue[..] else { panic!("{report:?}") };
             assert_eq!(

@@ -17,7 +17,9 @@ use tokio::time::{Instant, sleep};
 use super::top::age;
 use crate::cli::connect::ConnectArgs;
 
-/// How long `resolve` waits for the recovery, and the pause between two looks.
+/// How long a command waits for all live members to answer, how long `resolve` waits for the recovery, and the pause between
+/// two looks.
+const ANSWERS_MAX: Duration = Duration::from_secs(5);
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(200);
 /// The number of transactions that a refusal names.
@@ -28,13 +30,19 @@ const NONE: &str = "no transaction is blocked";
 type Members = BTreeMap<String, String>;
 
 pub(super) async fn list(connect: &ConnectArgs, out: &mut Output) -> Result {
-    let overdue = ask(&connect.open_one().await?).await?.overdue;
+    let list = ask_until(&connect.open_one().await?, ANSWERS_MAX, |_| true).await?;
+    let complete = check_answers(&list);
     if out.is_json() {
-        return overdue.iter().try_for_each(|it| out.json(it));
+        list.overdue.iter().try_for_each(|it| out.json(it))?;
+    } else if !list.overdue.is_empty() {
+        print_table(&list.overdue, out)?;
+    } else if complete.is_ok() {
+        out.plain(NONE)?;
     }
-    if overdue.is_empty() {
-        return out.plain(NONE);
-    }
+    complete.map_err(incomplete)
+}
+
+fn print_table(overdue: &[ListedTransaction], out: &mut Output) -> Result {
     let row = |it: &ListedTransaction| {
         let awaited = match it.has_majority {
             true => "recovery".to_owned(),
@@ -52,7 +60,9 @@ pub(super) async fn list(connect: &ConnectArgs, out: &mut Output) -> Result {
 
 pub(super) async fn resolve(connect: &ConnectArgs, accepts_loss: bool, out: &mut Output) -> Result {
     let server = connect.open_one().await?;
-    let blocked = ask(&server).await?.overdue;
+    let list = ask_until(&server, ANSWERS_MAX, |_| true).await?;
+    check_answers(&list).map_err(|it| Failure::Refused(format!("{it}. Nothing was changed")))?;
+    let blocked = list.overdue;
     if blocked.is_empty() {
         return out.line(format!("{NONE}; nothing was changed"), &json!({ "blocked": 0 }));
     }
@@ -62,7 +72,8 @@ pub(super) async fn resolve(connect: &ConnectArgs, accepts_loss: bool, out: &mut
         out.line(removed, &json!({ "removed": name }))?;
         out.flush()?;
     }
-    let (now, mut unfinished) = (await_recovery(&server, &blocked).await?, 0);
+    // An intent is also missing from the list while its bucket changes owners.
+    let now = ask_until(&server, RECOVERY_MAX, |now| check_outcomes(now, &blocked).is_ok()).await?;
     for transaction in &blocked {
         let (id, keys) = (&transaction.id, keys(transaction));
         let (outcome, text) = match now.committed.get(id) {
@@ -71,17 +82,37 @@ pub(super) async fn resolve(connect: &ConnectArgs, accepts_loss: bool, out: &mut
             Some(false) => ("aborted", "was aborted"),
             None => ("unknown", "is no longer listed, but no node reports its outcome"),
         };
-        unfinished += usize::from(is_listed(&now, id));
         let json = json!({ "id": id, "outcome": outcome, "keys": transaction.keys });
         out.line(format!("transaction {id} {text}: {keys}"), &json)?;
     }
-    if unfinished == 0 {
+    check_answers(&now).and(check_outcomes(&now, &blocked)).map_err(incomplete)
+}
+
+/// Fails if `list` lacks the transactions of a live member.
+fn check_answers(list: &TransactionList) -> Result<(), String> {
+    if list.unanswered.is_empty() {
         return Ok(());
     }
-    let what = format!(
-        "{unfinished} of the transactions are still blocked; `kvs ring status` shows what their buckets wait for"
-    );
-    Err(Failure::Incomplete { what, source: None })
+    Err(format!(
+        "these nodes seem to be up, but didn't report their transactions: {}; check them with `kvs ring status`, and try again",
+        list.unanswered.join(", ")
+    ))
+}
+
+/// Fails unless all `blocked` transactions are known to have finished.
+fn check_outcomes(now: &TransactionList, blocked: &[ListedTransaction]) -> Result<(), String> {
+    let is_over = |id: &str| now.committed.contains_key(id) && !is_listed(now, id);
+    match blocked.iter().filter(|it| !is_over(&it.id)).count() {
+        0 => Ok(()),
+        count => Err(format!(
+            "{count} of the transactions are still blocked, or their outcome is unknown; `kvs ring status` shows what their \
+             buckets wait for"
+        )),
+    }
+}
+
+fn incomplete(what: String) -> Failure {
+    Failure::Incomplete { what, source: None }
 }
 
 /// Returns the members that keep the homes of `blocked` from answering, or the reason not to remove them.
@@ -111,26 +142,22 @@ fn members_to_remove(blocked: &[ListedTransaction], accepts_loss: bool) -> Resul
     ))
 }
 
-/// Returns the list once it has the outcomes of all `blocked` transactions, or the time is up.
-async fn await_recovery(
+/// Returns the list once all live members have answered and it `is_final`, or else after `limit`.
+async fn ask_until(
     server: &Connection,
-    blocked: &[ListedTransaction],
+    limit: Duration,
+    is_final: impl Fn(&TransactionList) -> bool,
 ) -> Result<TransactionList> {
-    let until = Instant::now() + RECOVERY_MAX;
+    let until = Instant::now() + limit;
     loop {
-        let now = ask(server).await?;
-        // An intent is also missing from the list while its bucket changes owners.
-        let is_over = |id| now.committed.contains_key(id) && !is_listed(&now, id);
-        if blocked.iter().all(|it| is_over(&it.id)) || Instant::now() >= until {
-            return Ok(now);
+        let json = server.ring_transactions().await?;
+        let list: TransactionList =
+            serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?;
+        if list.unanswered.is_empty() && is_final(&list) || Instant::now() >= until {
+            return Ok(list);
         }
         sleep(PAUSE).await;
     }
-}
-
-async fn ask(server: &Connection) -> Result<TransactionList> {
-    let json = server.ring_transactions().await?;
-    Ok(serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?)
 }
 
 fn is_listed(list: &TransactionList, id: &str) -> bool {
@@ -165,6 +192,19 @@ mod tests {
             has_all_intents,
             keys: vec![(0, "wallet".to_owned())],
         }
+    }
+
+    #[test]
+    fn a_missing_answer_or_outcome_is_a_failure() {
+        let (blocked, unanswered) = ([blocked("b", false, true)], vec!["c".to_owned()]);
+        let mut now =
+            TransactionList { overdue: Vec::new(), committed: BTreeMap::new(), unanswered };
+        assert!(check_answers(&now).unwrap_err().contains("their transactions: c;"));
+        assert!(check_outcomes(&now, &blocked).is_err());
+        now.committed.insert("07".to_owned(), false);
+        assert_eq!(check_outcomes(&now, &blocked), Ok(()));
+        now.overdue = blocked.to_vec();
+        assert!(check_outcomes(&now, &blocked).is_err());
     }
 
     #[test]
