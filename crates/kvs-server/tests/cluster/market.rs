@@ -171,7 +171,10 @@ fn an_operator_finds_and_resolves_the_payments_whose_home_is_lost() {
     cluster.wait_for_rebalance();
     cluster[2].flags.retain(|flag| !["--quorum", "3,2,2"].contains(&flag.as_str()));
     open_market(&cluster);
-    assert_contains(&cluster.run(&["ring", "resolve", "--accept-loss"]), &["nothing was changed"]);
+    assert_contains(
+        &cluster.run(&["ring", "resolve", "--accept-loss", "n2"]),
+        &["nothing was changed"],
+    );
 
     let blocked = |node: &Node| -> Vec<Value> {
         let lines = node.run(&["ring", "transactions", "--json"]);
@@ -207,8 +210,9 @@ fn an_operator_finds_and_resolves_the_payments_whose_home_is_lost() {
     assert!(age(0).max(age(1)) >= 1.0);
 
     assert_fails(&node.output(&["ring", "resolve"]), "down: n2. Nothing was changed");
+    assert_fails(&node.output(&["ring", "resolve", "--accept-loss", "n1,n2"]), "now wait for n2.");
     assert!(blocked(node).iter().any(|it| it["id"] == id));
-    let report = node.run(&["ring", "resolve", "--accept-loss"]);
+    let report = node.run(&["ring", "resolve", "--accept-loss", "n2"]);
     assert_contains(&report, &["n2 was removed", id, key]);
     let has_outcome = |line: &str| line.contains("has committed") || line.contains("was aborted");
     assert!(report.lines().skip(1).all(has_outcome), "{report}");

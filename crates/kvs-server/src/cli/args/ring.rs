@@ -94,12 +94,13 @@ pub(crate) enum RingCommand {
     /// Finish the blocked transactions, and print whether each has committed or was aborted
     ///
     /// Only its home bucket can decide a transaction. If that bucket has no majority, the command changes nothing, and
-    /// names the nodes to start. If they are permanently lost, add --accept-loss. The command refuses even then if a
-    /// blocked transaction could stay incomplete.
+    /// names the nodes to start. If they are permanently lost, list them in --accept-loss. The command refuses even
+    /// then if a blocked transaction could stay incomplete.
     Resolve {
-        /// Remove those nodes from the ring for good, and lose the data that only they hold
-        #[arg(long)]
-        accept_loss: bool,
+        /// Remove these nodes from the ring for good, and lose the data that only they hold. Give exactly the names that the
+        /// command prints without this flag, separated by commas
+        #[arg(long, value_name = "NODES", value_delimiter = ',')]
+        accept_loss: Vec<String>,
     },
     /// DANGER: make the stopped node in --data-dir the only voter of the layout's Raft group
     ///

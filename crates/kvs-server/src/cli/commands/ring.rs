@@ -46,7 +46,7 @@ pub(crate) async fn run(command: RingCommand, target: &Target, out: &mut Output)
         RingCommand::Scrub { accept_loss } => scrub::run(&target.connect, accept_loss, out).await,
         RingCommand::Transactions => transactions::list(&target.connect, out).await,
         RingCommand::Resolve { accept_loss } => {
-            transactions::resolve(&target.connect, accept_loss, out).await
+            transactions::resolve(&target.connect, &accept_loss, out).await
         }
         RingCommand::RecoverVoters { majority_is_lost_for_good } => {
             recover_voters(&target.store, majority_is_lost_for_good, out).await

@@ -58,7 +58,11 @@ fn print_table(overdue: &[ListedTransaction], out: &mut Output) -> Result {
     out.plain("\nStart the nodes that are down. If they are lost for good, run `kvs ring resolve`.")
 }
 
-pub(super) async fn resolve(connect: &ConnectArgs, accepts_loss: bool, out: &mut Output) -> Result {
+pub(super) async fn resolve(
+    connect: &ConnectArgs,
+    accepted: &[String],
+    out: &mut Output,
+) -> Result {
     let server = connect.open_one().await?;
     let list = ask_until(&server, ANSWERS_MAX, |_| true).await?;
     check_answers(&list).map_err(|it| Failure::Refused(format!("{it}. Nothing was changed")))?;
@@ -66,7 +70,7 @@ pub(super) async fn resolve(connect: &ConnectArgs, accepts_loss: bool, out: &mut
     if blocked.is_empty() {
         return out.line(format!("{NONE}; nothing was changed"), &json!({ "blocked": 0 }));
     }
-    for (id, name) in members_to_remove(&blocked, accepts_loss).map_err(Failure::Refused)? {
+    for (id, name) in members_to_remove(&blocked, accepted).map_err(Failure::Refused)? {
         server.remove_member(&id, true).await?;
         let removed = format!("{name} was removed; never restart it with its old data directory");
         out.line(removed, &json!({ "removed": name }))?;
@@ -115,19 +119,35 @@ fn incomplete(what: String) -> Failure {
     Failure::Incomplete { what, source: None }
 }
 
-/// Returns the members that keep the homes of `blocked` from answering, or the reason not to remove them.
-fn members_to_remove(blocked: &[ListedTransaction], accepts_loss: bool) -> Result<Members, String> {
+/// Returns the members that keep the homes of `blocked` from answering, or the reason not to remove them. The operator has `accepted`
+/// the loss of the members with these names.
+fn members_to_remove(
+    blocked: &[ListedTransaction],
+    accepted: &[String],
+) -> Result<Members, String> {
     let homeless = blocked.iter().filter(|it| !it.has_majority);
     let lost: Members = homeless.clone().flat_map(|it| it.down.clone()).collect();
     let at_risk = homeless.filter(|it| !it.has_all_intents).take(NAMED_MAX);
     let at_risk = Vec::from_iter(at_risk.map(|it| format!("{} ({})", it.id, keys(it))));
-    if lost.is_empty() || accepts_loss && at_risk.is_empty() {
+    let (lost_names, accepted) = (sorted(lost.values()), sorted(accepted));
+    if at_risk.is_empty() && accepted == lost_names {
         return Ok(lost);
     }
+    if at_risk.is_empty() && !accepted.is_empty() {
+        let awaited =
+            if lost.is_empty() { "no node that is down".to_owned() } else { names(&lost) };
+        return Err(format!(
+            "--accept-loss names {}, but the blocked transactions now wait for {awaited}. Nothing was changed. Run the command \
+             again without the flag",
+            accepted.join(", ")
+        ));
+    }
     let way_out = if at_risk.is_empty() {
-        "add --accept-loss. That removes them from the ring for good, and loses all data that only they hold, including \
-         their part of finished transactions"
-            .to_owned()
+        format!(
+            "add `--accept-loss {}`. That removes them from the ring for good, and loses all data that only they hold, \
+             including their part of finished transactions",
+            lost_names.join(",")
+        )
     } else {
         format!(
             "restore a backup, or run `kvs ring remove` for each, and then check the data. This command doesn't remove them, \
@@ -165,9 +185,13 @@ fn is_listed(list: &TransactionList, id: &str) -> bool {
 }
 
 fn names(members: &Members) -> String {
-    let mut names = Vec::from_iter(members.values().map(String::as_str));
+    sorted(members.values()).join(", ")
+}
+
+fn sorted<'a>(names: impl IntoIterator<Item = &'a String>) -> Vec<&'a str> {
+    let mut names = Vec::from_iter(names.into_iter().map(String::as_str));
     names.sort_unstable();
-    names.join(", ")
+    names
 }
 
 fn keys(transaction: &ListedTransaction) -> String {
@@ -207,20 +231,32 @@ mod tests {
         assert!(check_outcomes(&now, &blocked).is_err());
     }
 
+    fn removed(blocked: &[ListedTransaction], accepted: &[&str]) -> Result<String, String> {
+        let accepted = Vec::from_iter(accepted.iter().map(|it| (*it).to_owned()));
+        members_to_remove(blocked, &accepted).map(|it| names(&it))
+    }
+
     #[test]
     fn members_are_removed_only_if_no_blocked_transaction_can_tear() {
-        let removed = |blocked: &[_], accepts_loss| {
-            members_to_remove(blocked, accepts_loss).map(|it| names(&it))
-        };
         let [answers, lost, partial] =
             [blocked("a", true, false), blocked("b", false, true), blocked("b", false, false)];
-        assert_eq!(removed(std::slice::from_ref(&answers), true).unwrap(), "");
-        assert_eq!(removed(&[answers, lost.clone()], true).unwrap(), "b");
+        assert_eq!(removed(std::slice::from_ref(&answers), &[]).unwrap(), "");
+        assert_eq!(removed(&[answers, lost.clone()], &["b"]).unwrap(), "b");
         assert!(
-            removed(std::slice::from_ref(&lost), false).unwrap_err().contains("add --accept-loss")
+            removed(&[lost, partial], &["b"])
+                .unwrap_err()
+                .ends_with(r#"incomplete: 07 ("wallet")"#)
         );
-        assert!(
-            removed(&[lost, partial], true).unwrap_err().ends_with(r#"incomplete: 07 ("wallet")"#)
-        );
+    }
+
+    #[test]
+    fn members_are_removed_only_if_the_operator_names_exactly_those() {
+        let lost = [blocked("b", false, true), blocked("c", false, true)];
+        assert!(removed(&lost, &[]).unwrap_err().contains("add `--accept-loss b,c`"));
+        assert_eq!(removed(&lost, &["c", "b"]).unwrap(), "b, c");
+        for accepted in [&["b"][..], &["b", "d"], &["b", "c", "d"]] {
+            assert!(removed(&lost, accepted).unwrap_err().contains("now wait for b, c."));
+        }
+        assert!(removed(&[blocked("b", true, true)], &["b"]).unwrap_err().contains("for no node"));
     }
 }
