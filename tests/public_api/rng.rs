@@ -303,7 +303,7 @@ mod node {
 
     use kvs_rng::node::{OverdueTransaction, TransactionReport};
 
-    fields! { OverdueTransaction { id, age, home, has_majority, down, has_all_intents, names, .. } }
+    fields! { OverdueTransaction { id, age, home, has_majority, down, endangered, has_all_intents, names, .. } }
     fields! { TransactionReport { intents, oldest_age, overdue, outcomes, unanswered, .. } }
     methods! { Node { local_transactions, transactions } }
     variants! { ClusterKeyError { Invalid, Unprotected, NotAccepted, StillInUse, .. } }

@@ -47,10 +47,12 @@ pub struct ListedTransaction {
     pub age_seconds: u64,
     /// The bucket that decides it.
     pub home: u32,
-    /// Whether a majority of that bucket's replicas is up.
+    /// Whether a majority of that bucket's replicas is up, and no bucket is `endangered`.
     pub has_majority: bool,
-    /// The names of those that are down, by their ids.
+    /// The names of the replicas of all those buckets that are down, by their ids.
     pub down: BTreeMap<String, String>,
+    /// If it has been decided, its buckets with so many replicas down that the others may lack its intent.
+    pub endangered: Vec<u32>,
     /// Whether all its intents were found. Otherwise one of its buckets may already have applied its writes.
     pub has_all_intents: bool,
     /// Some of the locked keys, each with its database.
@@ -74,6 +76,7 @@ impl TransactionList {
             home: it.home.0,
             has_majority: it.has_majority,
             down: it.down.iter().filter_map(|id| Some((id.to_string(), name(*id)?))).collect(),
+            endangered: it.endangered.iter().map(|bucket| bucket.0).collect(),
             has_all_intents: it.has_all_intents,
             keys: it.names.iter().map(key).collect(),
         };

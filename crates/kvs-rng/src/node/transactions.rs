@@ -19,7 +19,7 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Level, Member};
 use crate::log::IntentReport;
-use crate::log::tails::{is_majority, voters};
+use crate::log::tails::{intersects_commits, is_majority, voters};
 use crate::transport::{Channel, Fault};
 
 /// How long a member has to answer. Status requests wait for it.
@@ -43,20 +43,22 @@ pub struct TransactionReport {
     pub unanswered: Vec<NodeId>,
 }
 
-/// A transaction whose intents still lock keys.
+/// A transaction whose intents still lock keys, or may be lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OverdueTransaction {
     /// The id that errors show in hexadecimal.
     pub id: u64,
-    /// The time since it began.
+    /// The time since it began, or since its decision if no intent was reported.
     pub age: Duration,
     /// The bucket that decides it.
     pub home: Bucket,
-    /// Whether a majority of home's replicas is up.
+    /// Whether a majority of home's replicas is up, and no bucket is `endangered`.
     pub has_majority: bool,
-    /// Home's replicas that are down.
+    /// The replicas of home and of the `endangered` buckets that are down.
     pub down: Vec<NodeId>,
+    /// If it has been decided, its buckets with so many replicas down that the others may lack its intent.
+    pub endangered: Vec<Bucket>,
     /// Whether all its intents were reported. Otherwise one of its buckets may already have applied its writes.
     pub has_all_intents: bool,
     /// The stored names of up to four locked keys of each bucket, cut to 128 bytes.
@@ -70,6 +72,21 @@ impl TransactionReport {
         is_up: impl Fn(NodeId) -> bool,
     ) -> Self {
         let (mut all, mut overdue) = (Self::default(), BTreeMap::new());
+        let down = |bucket| voters(layout, bucket).into_iter().filter(|it| !is_up(*it));
+        let new = |id, home, age_ms| {
+            let transaction = OverdueTransaction {
+                id,
+                age: Duration::from_millis(age_ms),
+                home,
+                has_majority: is_majority(layout, home, &is_up),
+                down: down(home).collect(),
+                endangered: Vec::new(),
+                has_all_intents: false,
+                names: Vec::new(),
+            };
+            (transaction, BTreeSet::new())
+        };
+        let mut decisions = Vec::new();
         for (member, report) in replies {
             let Some(report) = report else {
                 all.unanswered.push(member);
@@ -78,25 +95,31 @@ impl TransactionReport {
             all.intents += report.count;
             all.oldest_age = all.oldest_age.max(Duration::from_millis(report.oldest_age_ms));
             all.outcomes.extend(report.outcomes);
+            decisions.extend(report.decisions);
             for intent in report.overdue {
-                let (id, home) = (intent.transaction, intent.home);
-                let new = || OverdueTransaction {
-                    id,
-                    age: Duration::from_millis(intent.age_ms),
-                    home,
-                    has_majority: is_majority(layout, home, &is_up),
-                    down: voters(layout, home).into_iter().filter(|it| !is_up(*it)).collect(),
-                    has_all_intents: false,
-                    names: Vec::new(),
-                };
-                let (transaction, buckets) =
-                    overdue.entry(id).or_insert_with(|| (new(), BTreeSet::new()));
+                let (transaction, buckets) = overdue
+                    .entry(intent.transaction)
+                    .or_insert_with(|| new(intent.transaction, intent.home, intent.age_ms));
                 // A deposed owner may report the same intent as its successor.
                 if buckets.insert(intent.bucket) {
                     transaction.names.extend(intent.names);
                     transaction.has_all_intents = buckets.len() >= intent.intents;
                 }
             }
+        }
+        for mut decision in decisions {
+            decision.branches.retain(|it| {
+                !is_majority(layout, *it, &is_up) && !intersects_commits(layout, *it, &is_up)
+            });
+            if decision.branches.is_empty() {
+                continue;
+            }
+            let (transaction, _) = overdue
+                .entry(decision.transaction)
+                .or_insert_with(|| new(decision.transaction, decision.home, decision.age_ms));
+            let buckets = decision.branches.iter().copied().chain([decision.home]);
+            transaction.down = Vec::from_iter(BTreeSet::from_iter(buckets.flat_map(&down)));
+            (transaction.has_majority, transaction.endangered) = (false, decision.branches);
         }
         all.overdue = overdue.into_values().map(|(transaction, _)| transaction).collect();
         all.overdue.sort_by_key(|it| Reverse(it.age));
@@ -200,9 +223,12 @@ mod tests {
     use crate::layout::tests::{node, third_joins};
 
     /// A report on one of the two intents of transaction 7, whose home is bucket 3.
-    fn encoded(bucket: u8) -> [u8; 18] {
-        [1, 1, 0xE8, 7, 1, 7, 3, bucket, 2, 0xE8, 7, 1, 1, b'n', 1, 0xAC, 2, 1]
+    fn encoded(bucket: u8) -> [u8; 19] {
+        [1, 1, 0xE8, 7, 1, 7, 3, bucket, 2, 0xE8, 7, 1, 1, b'n', 1, 0xAC, 2, 1, 0]
     }
+
+    /// A report on the decision of transaction 7, whose other branch is in bucket 2.
+    const DECIDED: [u8; 12] = [1, 0, 0, 0, 0, 1, 7, 3, 0xE8, 7, 1, 2];
 
     #[test]
     fn the_format_is_stable() {
@@ -210,6 +236,19 @@ mod tests {
         assert_eq!((report.count, report.oldest_age_ms), (1, 1_000));
         assert_eq!(report.outcomes, [(300, true)].into());
         assert_eq!(methods::encode(&report).unwrap(), encoded(1));
+    }
+
+    #[test]
+    fn a_decision_is_listed_only_if_an_intent_may_be_lost() {
+        let layout = third_joins(4).0.apply(&Change::Join(node(2))).unwrap();
+        let listed = |up: &[NodeId]| {
+            let reply = (node(0).id, Some(methods::decode(&DECIDED).unwrap()));
+            TransactionReport::new([reply], &layout, |id| up.contains(&id)).overdue
+        };
+        assert_eq!(listed(&[node(0).id, node(1).id]), []);
+        let [found] = &listed(&[node(0).id])[..] else { panic!("not listed once") };
+        assert_eq!((found.id, found.home, &found.endangered), (7, Bucket(3), &vec![Bucket(2)]));
+        assert_eq!((found.has_majority, found.down.len()), (false, 2));
     }
 
     #[test]

@@ -2,11 +2,11 @@
 
 use futures_util::future::{join, join_all};
 use kvs_core::codec::Bytes;
-use kvs_core::internal::two_phase::{BranchId, Intent, Prepared};
+use kvs_core::internal::two_phase::{BranchId, Decision, Intent, Prepared};
 use kvs_core::{Batch, CallOptions, Value};
 
 use crate::snapshots::write_log;
-use crate::support::{Machine, cluster, until};
+use crate::support::{Machine, cluster, key, until};
 
 const NAME: &str = "wallet";
 const HOME: u64 = 9;
@@ -54,6 +54,37 @@ async fn every_node_reports_an_overdue_transaction_and_then_its_outcome() {
     until("its outcome is known", async || {
         let report = machines[0].node().transactions().await;
         report.intents == 0 && report.outcomes == [(HOME, false)].into()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_decision_is_listed_if_the_bucket_of_its_intent_is_lost() {
+    let mut machines = cluster(2, (1, 1, 1)).await;
+    let mut names = Vec::new();
+    until("each node has a bucket", async || {
+        let layout = machines[0].node().layout().unwrap();
+        let name_on = |machine: &Machine| {
+            let is_there = |name: &String| {
+                layout.replicas(layout.bucket_of(name.as_bytes())) == [machine.node().id()]
+            };
+            (0..100).map(key).find(is_there)
+        };
+        names = machines.iter().filter_map(name_on).collect();
+        names.len() == 2 && layout.progress().is_none()
+    })
+    .await;
+    let log = machines[0].node().entities().change_logs().log_of(names[1].as_bytes()).unwrap();
+    let decision = Decision { branches: vec![BranchId { log: Bytes(log.to_vec()), id: 7 }] };
+    write_log(&machines, &names[0], Decision::key(HOME), decision.to_bytes().unwrap()).await;
+    let (lost, bucket) =
+        (machines[1].node().id(), machines[0].node().layout().unwrap().bucket_of(&log));
+    machines[1].kill().await;
+    until("the transaction is listed", async || {
+        let report = machines[0].node().transactions().await;
+        let [found] = &report.overdue[..] else { return false };
+        assert_eq!((found.id, &found.endangered, &found.down), (HOME, &vec![bucket], &vec![lost]));
+        !found.has_majority
     })
     .await;
 }

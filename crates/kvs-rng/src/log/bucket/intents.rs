@@ -109,6 +109,11 @@ impl IntentTable {
         self.intents.values()
     }
 
+    /// Returns each decision, with the id of its transaction, and when this owner got it.
+    pub(crate) fn decisions(&self) -> impl Iterator<Item = (u64, Instant, &Decision)> {
+        self.decisions.iter().map(|(id, (since, decision))| (*id, *since, decision))
+    }
+
     /// Returns the writes that store all decisions.
     pub(crate) fn decision_rows(&self) -> Result<Batch> {
         self.decisions.iter().try_fold(Batch::new(), |batch, (id, (_, decision))| {

@@ -1,4 +1,4 @@
-//! Reports on the [intents](super::intents) that this node owns, for operators.
+//! Reports on the [intents](super::intents) and decisions that this node owns, for operators.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -14,7 +14,7 @@ use crate::log::driver::Driver;
 
 /// The age from which a transaction is overdue. Recovery has asked its home by then.
 const OVERDUE_MS: u64 = 1_000;
-/// The maximum number of overdue intents in a report, and of outcomes.
+/// The maximum number of overdue intents in a report, of decisions, and of outcomes.
 const LISTED_MAX: usize = 1_024;
 /// The maximum number of names of an intent in a report, and their maximum length.
 const NAMES_MAX: usize = 4;
@@ -29,6 +29,18 @@ pub(crate) struct IntentReport {
     pub(crate) overdue: Vec<OverdueIntent>,
     /// Whether each of the last overdue transactions has committed, by its id.
     pub(crate) outcomes: BTreeMap<u64, bool>,
+    /// The oldest decisions. An intent that is only in a lost bucket leaves no other trace.
+    pub(crate) decisions: Vec<OverdueDecision>,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OverdueDecision {
+    pub(crate) transaction: u64,
+    pub(crate) home: Bucket,
+    /// How long this owner has had it.
+    pub(crate) age_ms: u64,
+    /// The buckets of the other branches.
+    pub(crate) branches: Vec<Bucket>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,7 +95,19 @@ impl Logs {
                     names: intent.names.iter().take(NAMES_MAX).map(shorten).collect(),
                 }));
             }
+            for (transaction, since, decision) in table.decisions() {
+                let age_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
+                report.decisions.extend((age_ms >= OVERDUE_MS).then(|| OverdueDecision {
+                    transaction,
+                    home: bucket,
+                    age_ms,
+                    branches:
+                        decision.branches.iter().map(|it| layout.bucket_of(&it.log.0)).collect(),
+                }));
+            }
         });
+        report.decisions.sort_by_key(|it| Reverse(it.age_ms));
+        report.decisions.truncate(LISTED_MAX);
         report.overdue.sort_by_key(|it| Reverse(it.age_ms));
         report.overdue.truncate(LISTED_MAX);
         report.outcomes.extend(driver.outcomes.0.lock().iter().copied());

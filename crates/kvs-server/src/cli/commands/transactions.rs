@@ -119,15 +119,16 @@ fn incomplete(what: String) -> Failure {
     Failure::Incomplete { what, source: None }
 }
 
-/// Returns the members that keep the homes of `blocked` from answering, or the reason not to remove them. The operator has `accepted`
+/// Returns the members that keep the `blocked` transactions from finishing, or the reason not to remove them. The operator has `accepted`
 /// the loss of the members with these names.
 fn members_to_remove(
     blocked: &[ListedTransaction],
     accepted: &[String],
 ) -> Result<Members, String> {
-    let homeless = blocked.iter().filter(|it| !it.has_majority);
-    let lost: Members = homeless.clone().flat_map(|it| it.down.clone()).collect();
-    let at_risk = homeless.filter(|it| !it.has_all_intents).take(NAMED_MAX);
+    let waiting = blocked.iter().filter(|it| !it.has_majority);
+    let lost: Members = waiting.clone().flat_map(|it| it.down.clone()).collect();
+    let at_risk =
+        waiting.filter(|it| !it.has_all_intents || !it.endangered.is_empty()).take(NAMED_MAX);
     let at_risk = Vec::from_iter(at_risk.map(|it| format!("{} ({})", it.id, keys(it))));
     let (lost_names, accepted) = (sorted(lost.values()), sorted(accepted));
     if at_risk.is_empty() && accepted == lost_names {
@@ -156,7 +157,7 @@ fn members_to_remove(
         )
     };
     Err(format!(
-        "the decisions may be on nodes that are down: {}. Nothing was changed. Start them, and the transactions finish \
+        "the decisions or intents may be on nodes that are down: {}. Nothing was changed. Start them, and the transactions finish \
          automatically. If they are permanently lost, {way_out}",
         names(&lost)
     ))
@@ -199,7 +200,8 @@ fn keys(transaction: &ListedTransaction) -> String {
         0 => format!("\"{key}\""),
         _ => format!("\"{key}\" in database {database}"),
     });
-    Vec::from_iter(keys).join(", ")
+    let unknown = transaction.endangered.iter().map(|bucket| format!("keys of bucket {bucket}"));
+    Vec::from_iter(keys.chain(unknown)).join(", ")
 }
 
 #[cfg(test)]
@@ -213,6 +215,7 @@ mod tests {
             home: 3,
             has_majority,
             down: [(format!("id of {down}"), down.to_owned())].into(),
+            endangered: Vec::new(),
             has_all_intents,
             keys: vec![(0, "wallet".to_owned())],
         }
@@ -247,6 +250,16 @@ mod tests {
                 .unwrap_err()
                 .ends_with(r#"incomplete: 07 ("wallet")"#)
         );
+    }
+
+    #[test]
+    fn no_member_is_removed_that_may_have_the_intent_of_a_decided_transaction() {
+        let decided = ListedTransaction {
+            endangered: vec![5],
+            keys: Vec::new(),
+            ..blocked("b", false, true)
+        };
+        assert!(removed(&[decided], &["b"]).unwrap_err().ends_with("07 (keys of bucket 5)"));
     }
 
     #[test]
