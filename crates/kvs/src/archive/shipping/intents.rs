@@ -112,13 +112,14 @@ impl Intents {
     /// Returns the intents that a decision names.
     ///
     /// # Errors
-    /// Fails if the entries have a step without the one before it, which only wrong stamps can cause.
+    /// Fails if the entries have a step without the one before it, because their stamps are wrong or a bucket has lost entries.
     pub(super) fn committed(self) -> Result<Vec<(BranchId, Intent)>, ShippingError> {
         let torn = self.0.values().filter(|it| it.intent.is_none());
         if let Some(first_ms) = torn.filter_map(|it| it.decided_ms.or(it.finished_ms)).min() {
             return Err(refused(format!(
-                "the backup has only a part of a transaction at that time, because its steps are dated out of order; choose a \
-                 later time, or use --until {}",
+                "the backup has only a part of a transaction at that time; use --until {}. If a bucket lost its majority \
+                 then, every later time is refused until the next base, so take one with `kvs dump now`. Otherwise the \
+                 transaction's steps are dated out of order, and a slightly later time works too",
                 time(first_ms.saturating_sub(1))
             )));
         }
@@ -184,6 +185,18 @@ pub(super) mod tests {
         for (base, log) in [("", "pd"), ("", "dp"), ("", "pdx"), ("p", "d"), ("dp", "")] {
             assert_eq!(replay(base, log), Some(1), "{base}, {log}");
         }
+    }
+
+    #[test]
+    fn a_lost_intent_is_refused_until_the_next_base() {
+        let mut intents = Intents::default();
+        intents.add(steps_in(&entry('d')).unwrap(), 9);
+        let refusal = intents.committed().unwrap_err().to_string();
+        assert!(
+            refusal.contains("lost its majority") && refusal.contains("kvs dump now"),
+            "{refusal}"
+        );
+        assert_eq!(replay("d", "x"), Some(0));
     }
 
     #[test]
