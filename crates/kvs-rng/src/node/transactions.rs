@@ -127,10 +127,12 @@ impl TransactionReport {
     }
 }
 
-/// Returns this node's report, unless its disk has stalled. If it `adopts`, that includes the buckets without an owner.
+/// Returns this node's report, unless its disk has stalled. If it `adopts`, it first takes over the buckets without an owner,
+/// and has no report if that fails.
 async fn local_report(disk: &DiskSupervisor, adopts: bool) -> Option<IntentReport> {
     if adopts && disk.stall().is_none() {
-        Box::pin(disk.logs.adopt_intents()).await;
+        let adopted = Box::pin(disk.logs.adopt_intents()).await;
+        adopted.inspect_err(|error| tracing::debug!(%error, "cannot adopt the intents")).ok()?;
     }
     disk.stall().is_none().then(|| disk.logs.intent_report())
 }
@@ -140,7 +142,10 @@ pub(super) async fn serve(dispatcher: &Dispatcher, body: &[u8]) -> Result<Vec<u8
     let adopts = methods::decode(body)
         .map_err(|error| Fault::new(methods::faults::REFUSED, error.to_string()))?;
     let report = local_report(started(&dispatcher.disk)?, adopts).await;
-    methods::encode(&report.ok_or_else(|| methods::not_ready("its disk has stalled"))?)
+    methods::encode(
+        &report
+            .ok_or_else(|| methods::not_ready("its disk has stalled, or a take-over has failed"))?,
+    )
 }
 
 impl Node {

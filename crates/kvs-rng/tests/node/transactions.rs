@@ -6,7 +6,7 @@ use kvs_core::internal::two_phase::{BranchId, Decision, Intent, Prepared};
 use kvs_core::{Batch, CallOptions, Value};
 
 use crate::snapshots::write_log;
-use crate::support::{Machine, cluster, key, until};
+use crate::support::{Machine, cluster, key, until, until_all};
 
 const NAME: &str = "wallet";
 const HOME: u64 = 9;
@@ -102,6 +102,32 @@ async fn a_restore_begins_only_once_all_intents_are_gone() {
         abort(&machines, &branch).await;
     };
     assert_eq!(join(restore, abort).await.0, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn blocking_writes_waits_for_the_intent_of_an_owner_that_has_just_died() {
+    let mut machines = cluster(3, (3, 2, 2)).await;
+    until_all("the ring has settled", &machines, async |it| {
+        let status = it.node().status().await.unwrap();
+        status.members.iter().all(|it| it.votes) && it.node().layout().unwrap().progress().is_none()
+    })
+    .await;
+    let branch = prepare(&machines).await;
+    machines.sort_by_cached_key(|it| it.node().local_transactions().intents == 0);
+    machines[0].kill().await;
+    let rest = &machines[1..];
+    let block = until("writes are blocked", async || {
+        rest[0].node().stop_writes(1, "a backup").await.is_ok()
+    });
+    let abort = async {
+        // Only the drain gives the bucket an owner.
+        until("the intent is adopted", async || {
+            rest.iter().any(|it| it.node().local_transactions().intents == 1)
+        })
+        .await;
+        abort(rest, &branch).await;
+    };
+    join(block, abort).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

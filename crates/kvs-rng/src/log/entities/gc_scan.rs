@@ -45,24 +45,37 @@ impl Driver {
     /// Returns whether the change log `log` may have timers, intents or decisions. If so, this node becomes the bucket's owner or fails.
     pub(super) async fn open_timers(self: &Arc<Self>, log: &[u8]) -> Result<bool> {
         let Some(id) = self.layouts.current().map(|it| it.bucket_of(log)) else { return Ok(false) };
-        if !self.serves(id) {
-            let Some(head) = format::head(&self.rows, id).await? else { return Ok(false) };
-            let has_any = async |scan: Scan| {
-                let (clock, first) = (&*self.env.clock, scan.limit(1));
-                let page = rows::scan(&self.rows, clock, id, head.generation, log, &first).await;
-                page.map(|page| !page.is_empty())
-            };
-            let has_work = has_any(Scan::prefix([changelog::TIMERS])).await?
-                || self.enforces_intents() && has_any(intents::scan()).await?;
-            if !has_work && !self.has_orphaned_entries(id, &head).await? {
-                return Ok(false);
+        let intents = self.enforces_intents().then(intents::scan);
+        let scans = [Some(Scan::prefix([changelog::TIMERS])), intents];
+        if !self.serves(id) && !self.may_have_rows(id, log, scans.into_iter().flatten()).await? {
+            return Ok(false);
+        }
+        self.adopt(id, log).await.map(|()| true)
+    }
+
+    /// Returns whether one of the `scans` finds a row in this replica of the change log `log`, or may do so after a take-over.
+    pub(super) async fn may_have_rows(
+        &self,
+        id: Bucket,
+        log: &[u8],
+        scans: impl IntoIterator<Item = Scan>,
+    ) -> Result<bool> {
+        let Some(head) = format::head(&self.rows, id).await? else { return Ok(false) };
+        for scan in scans {
+            let (clock, first) = (&*self.env.clock, scan.limit(1));
+            if !rows::scan(&self.rows, clock, id, head.generation, log, &first).await?.is_empty() {
+                return Ok(true);
             }
         }
+        self.has_orphaned_entries(id, &head).await
+    }
+
+    /// Becomes the owner of the bucket with the change log `log`, and loads its intents.
+    pub(super) async fn adopt(self: &Arc<Self>, id: Bucket, log: &[u8]) -> Result<()> {
         let mut bucket = self.bucket(id).await?;
         let until = Instant::now() + self.stretch(COMMAND_TIMEOUT);
         let epoch = self.own(&mut bucket, log, until).await?;
-        self.load_intents(&bucket, epoch).await?;
-        Ok(true)
+        self.load_intents(&bucket, epoch).await
     }
 
     /// Returns whether this node owns the bucket, or is its first live replica. After a restart or a failover, a bucket

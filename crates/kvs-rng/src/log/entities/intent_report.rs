@@ -4,12 +4,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
 use kvs_core::internal::two_phase::{Intent, Row};
+use kvs_core::{DbaError, Result};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::intents;
 use crate::hash::Bucket;
 use crate::log::Logs;
-use crate::log::bucket::IntentTable;
+use crate::log::bucket::{IntentTable, Role};
 use crate::log::driver::Driver;
 
 /// The age from which a transaction is overdue. Recovery has asked its home by then.
@@ -114,16 +116,35 @@ impl Logs {
         report
     }
 
-    /// Takes over the buckets that have intents but no owner, if they are this node's to serve. The timers do that too, but
-    /// only every few seconds.
-    pub(crate) async fn adopt_intents(&self) {
+    /// Takes over the buckets that have intents but no owner, so that some node's report has every intent. The timers do that
+    /// too, but only every few seconds.
+    ///
+    /// Every replica looks, because the first one may be down, or may not have received the intent.
+    ///
+    /// # Errors
+    /// Fails if such a bucket may still have no owner.
+    pub(crate) async fn adopt_intents(&self) -> Result<()> {
         let driver = &self.driver;
-        let Some(layout) = driver.layouts.current() else { return };
+        let layout = driver.layouts.current().filter(|_| driver.enforces_intents());
+        let Some(layout) = layout else { return Ok(()) };
         for (id, log) in layout.buckets().zip(driver.change_logs.all(layout.hashing())) {
-            if driver.is_responsible(id, &layout) {
-                // Another node may own the bucket, and then reports on it.
-                let _ = driver.open_timers(log).await;
+            // A replica that can't own the bucket leaves it to the others.
+            if !driver.seems_up(driver.id) || driver.declines(id) {
+                continue;
+            }
+            // The others defer to a node from the start of its take-over.
+            let role = driver.buckets.get(id).map(|it| it.now().role);
+            if matches!(role, Some(Role::Trying | Role::Serving { .. }))
+                || layout.replicas(id).contains(&driver.id)
+                    && driver.may_have_rows(id, log, [intents::scan()]).await?
+            {
+                match driver.adopt(id, log).await {
+                    // That owner reports on the bucket.
+                    Err(DbaError::NotOwner { owner: Some(_), .. }) => {}
+                    adopted => adopted?,
+                }
             }
         }
+        Ok(())
     }
 }
