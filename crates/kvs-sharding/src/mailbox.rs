@@ -220,6 +220,7 @@ impl<S> Enqueued<S> {
     }
 }
 
+/// The router recognizes this cause by its text, also from other nodes, so the text is part of the wire format.
 pub(crate) fn deadline_passed() -> Cause {
     Cause::Busy { reason: "the deadline passed while the message was queued".to_owned() }
 }

@@ -63,15 +63,19 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if another backup has blocked writes, or the ring is a standby at feature level 5;
+    /// [`ProposeError::Refused`] if another backup has blocked writes, or the ring is a standby or a stopped primary at level 5;
     /// [`ProposeError::NotNow`] if a member doesn't block writes or a transaction doesn't finish in time, in which case writes resume.
     #[boxed]
     pub async fn stop_writes(&self, id: u64, saver: &str) -> Result<(), ProposeError> {
-        if self.layout().is_some_and(|it| it.is_standby() && it.level() >= Level::V5) {
-            return Err(refused(
-                "without snapshots, the backup of a standby could have half of a transaction; use `kvs dump replay` on the \
-                 primary's backup",
-            ));
+        if let Some(layout) = self.layout().filter(|it| it.is_standby() && it.level() >= Level::V5)
+        {
+            let (ring, backup) = match layout.is_stopped_primary() {
+                true => ("a primary whose writes are stopped", "its continuous backup"),
+                false => ("a standby", "the primary's backup"),
+            };
+            return Err(refused(format!(
+                "without snapshots, the backup of {ring} could have half of a transaction; use `kvs dump replay` on {backup}"
+            )));
         }
         let name = |me: &str| Saver::backup_name(&format!("{saver}, through {me},"));
         self.block_writes(id, "a point-in-time backup", name).await

@@ -227,5 +227,9 @@ async fn a_standby_is_saved_only_between_two_rounds() {
         assert!(taken.err().is_none_or(|error| error.is_retryable()));
     }
     let refused = node.stop_writes(7, "a backup").await.unwrap_err();
-    assert!(refused.to_string().contains("half of a transaction"), "{refused}");
+    assert!(refused.to_string().contains("a standby could have half of a"), "{refused}");
+    let standby = node.layout().unwrap().shipping().clone();
+    node.set_shipping(standby.clone(), Shipping { is_on: true, ..standby }).await.unwrap();
+    let refused = node.stop_writes(7, "a backup").await.unwrap_err();
+    assert!(refused.to_string().contains("a primary whose writes are stopped"), "{refused}");
 }

@@ -194,5 +194,6 @@ fn a_backup_without_snapshots_blocks_writes_until_it_is_interrupted() {
     let refused = cluster.output(&["dump", "save", &file]);
     assert_fails(&refused, "somebody, through n2, is already backing up");
     assert_fails(&refused, "--online");
+    assert_fails(&refused, "can have half of a transaction");
     cluster.run(&["dump", "save", &file, "--online"]);
 }

@@ -101,7 +101,8 @@ impl Kvs {
         };
         stopped.map_err(|it| {
             let reason = format!(
-                "{CANNOT_BLOCK}: {it}; to back up while writes continue, use `--online` or `Kvs::save_online`"
+                "{CANNOT_BLOCK}: {it}; `--online` or `Kvs::save_online` would not block writes, but that backup is not \
+                 a point-in-time snapshot, and can have half of a transaction"
             );
             error(reason, it.outcome(), it.is_retryable())
         })
