@@ -9,6 +9,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kvs_core::codec::{Bytes, Raw};
 use kvs_core::entity::capability::Usage;
+use kvs_core::entity::header::LOADING;
 use kvs_core::entity::operation::LifecycleStep;
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::entity::{Rows, Scope};
@@ -248,7 +249,14 @@ async fn is_delivered(
     outgoing: &Outgoing,
     options: &CallOptions,
 ) -> Result<bool, Failure> {
-    let page: FeedPage = sender.send(feed, Command::newest_in_feed(), options).await?.take()?;
+    let newest = sender.send(feed, Command::newest_in_feed(), options).await;
+    let page = match newest.and_then(|answer| answer.take::<FeedPage>()) {
+        // The attempt to add the entry will be refused, which gives the entity its receipt.
+        Err(Failure::Dba(DbaError::WrongType { found, .. })) if found != LOADING => {
+            return Ok(false);
+        }
+        page => page?,
+    };
     if page.entries.first().is_some_and(|newest| newest.value == outgoing.entry) {
         return Ok(true);
     }

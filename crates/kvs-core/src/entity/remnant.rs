@@ -19,11 +19,15 @@ use super::lifecycle::{KeyRange, MARKER, has_marker, scan};
 use super::{Rows, header};
 use crate::batch::Batch;
 use crate::codec::{Bytes, Value};
+use crate::command_id::CommandId;
+use crate::env::Clock;
 use crate::error::Result;
 use crate::format::typed;
 
-/// A remnant is dropped once the same entry has waited this long for its feed.
-pub const WAIT_MS_MAX: u64 = 7 * 86_400_000;
+/// A remnant is dropped if the feed still refuses an entry that has waited this long.
+const WAIT_MS_MAX: u64 = 7 * 86_400_000;
+/// A feed may refuse an older command id just for its age, so that refusal says nothing about the entry.
+const FRESH_ID_MS_MAX: u64 = 600_000;
 
 /// What remains of a [collection](super::Collection) with an outbox.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -73,6 +77,24 @@ impl Remnant {
     pub fn is_copy_of(&self, live: Option<&[u8]>) -> bool {
         let identity = |it: &[u8]| Some((header::kind(it).ok()?, header::generation(it).ok()?));
         self.deleted_ms.is_none() && live.is_some_and(|it| identity(it) == identity(&self.header.0))
+    }
+
+    /// Returns whether to give up on the current entry, which its feed has just refused under the id `refused`.
+    pub fn has_timed_out(&self, refused: CommandId, clock: &dyn Clock) -> bool {
+        self.waits_since_ms.is_some_and(|it| it.saturating_add(WAIT_MS_MAX) < clock.agreed_ms())
+            && clock.now_ms().saturating_sub(refused.made_ms()) <= FRESH_ID_MS_MAX
+    }
+
+    /// Deletes this remnant. Its rows become garbage.
+    pub async fn delete(&self, rows: &Rows) -> Result<()> {
+        rows.write(Batch::new().delete(Self::key(&self.header.0)?)).await
+    }
+
+    /// Deletes this remnant although it has undelivered entries, and logs a warning.
+    pub async fn abandon(&self, rows: &Rows, reason: &str) -> Result<()> {
+        let key = rows.name().escape_ascii();
+        tracing::warn!(%key, reason, "dropping the undelivered feed entries of a deleted or expired key");
+        self.delete(rows).await
     }
 
     /// Replaces the header, and keeps its shapes.

@@ -4,7 +4,7 @@ use kvs_core::codec::{Bytes, Json};
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::entity::{Collection, Rows, header, lifecycle, typed};
 use kvs_core::env::Env;
-use kvs_core::internal::remnant::{Remnant, WAIT_MS_MAX};
+use kvs_core::internal::remnant::Remnant;
 use kvs_core::{Batch, CommandId, Database, DbaError, Result, Value};
 use serde::{Deserialize, Serialize};
 
@@ -107,14 +107,19 @@ async fn drain(
 ) -> Result<Outbox> {
     let (end_ms, now_ms) = (remnant.end_ms(), env.clock.agreed_ms());
     let mut board = Board::of(rows, &remnant.header.0, &*env.clock, end_ms)?;
-    rows.write(board.advance().await?).await?;
     let stored = board.header.state.tail.value.clone();
+    if let Some(id) = stored.as_ref().map(|it| it.id)
+        && receipt == Some(Receipt::Refused(id))
+        && remnant.has_timed_out(CommandId::from_bytes(id), &*env.clock)
+    {
+        remnant.abandon(rows, "the feed still refuses them after seven days").await?;
+        return Ok(Outbox::default());
+    }
+    rows.write(board.advance().await?).await?;
     let outbox = board.advance_outbox(receipt, &remnant.header.0, env).await?;
     let waited_since_ms = remnant.waits_since_ms.filter(|_| !outbox.is_new);
-    if outbox.next.is_none()
-        || waited_since_ms.is_some_and(|it| it.saturating_add(WAIT_MS_MAX) < now_ms)
-    {
-        rows.write(Batch::new().delete(Remnant::key(&remnant.header.0)?)).await?;
+    if outbox.next.is_none() {
+        remnant.delete(rows).await?;
         return Ok(Outbox::default());
     }
     if outbox.next != stored || waited_since_ms.is_none() {

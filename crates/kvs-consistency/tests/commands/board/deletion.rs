@@ -1,12 +1,13 @@
 //! The closings of boards that are deleted, or expire.
 
 use futures_util::TryStreamExt;
-use kvs_consistency::Board;
 use kvs_consistency::internal::discard;
+use kvs_consistency::{Board, Command, Entities};
 use kvs_core::CallOptions;
 use kvs_core::codec::Json;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
-use kvs_sort::board::{ClosingWithWinners, Cycle, League, Period, Rules};
+use kvs_core::entity::outbox::{Outbox, Receipt};
+use kvs_sort::board::{BoardCommand, ClosingWithWinners, Cycle, League, Period, Rules};
 
 use super::{DAY, FRIDAY, Fixture, HOUR, fill};
 
@@ -161,9 +162,35 @@ async fn a_deleted_board_waits_a_week_for_its_feed() {
         delete(&f, "b").await;
         f.walk().await;
         f.set_clock(FRIDAY + wait);
+        // The first refusal only replaces the old command id.
+        f.walk().await;
         f.walk().await;
         delete(&f, "prizes").await;
         assert_eq!(delivered(&f).await.len(), closings);
         assert_eq!(f.rows().await, []);
+    }
+}
+
+#[tokio::test]
+async fn a_deleted_board_tries_its_feed_again_after_a_long_stop() {
+    for is_id_forgotten in [false, true] {
+        let f = Fixture::new();
+        f.kvs.register::<u8>("prizes").set(&1).await.unwrap();
+        f.declare(daily().periods([Cycle::Season])).await.close_season().await.unwrap();
+        delete(&f, "b").await;
+        f.walk().await;
+        delete(&f, "prizes").await;
+        f.set_clock(FRIDAY + 8 * DAY);
+        if is_id_forgotten {
+            let step = async |receipt| {
+                let (name, command) = (b"b".as_slice().into(), BoardCommand::Outbox(receipt));
+                let options = CallOptions::default();
+                let answer = f.kvs.run(&name, Command::Board(command), &options).await.unwrap();
+                answer.take::<Outbox>().unwrap().next.unwrap().id
+            };
+            let id = step(None).await;
+            assert_ne!(step(Some(Receipt::Refused(id))).await, id);
+        }
+        assert_eq!(delivered(&f).await, ["b season:1 0"]);
     }
 }
