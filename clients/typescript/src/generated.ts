@@ -241,7 +241,7 @@ export interface components {
         CheckStep: {
             /**
              * Format: double
-             * @description The lowest number that the target may hold. An absent target counts as 0, and a score as its first column.
+             * @description The lowest number that the target may hold. A score counts as its first column. An absent score fails, and any other absent target counts as 0.
              */
             at_least?: number | null;
             /**

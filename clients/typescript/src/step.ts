@@ -3,7 +3,10 @@
 import { parseJson, stringifyJson } from "./encoding.js";
 import type { Schemas } from "./types.js";
 
-/** What a `check` requires. `atLeast` and `atMost` can be combined, and count an absent value as 0. */
+/**
+ * What a `check` requires. `atLeast` and `atMost` can be combined. They fail on an absent score, and count any other
+ * absent value as 0.
+ */
 export type Condition<T = string | number | bigint> =
   | { exists: boolean }
   | { equals: T }

@@ -15,9 +15,9 @@ class Condition(TypedDict, total=False):
     exists: bool
     equals: Any
     at_least: float
-    """An absent value counts as 0."""
+    """An absent score fails, and any other absent value counts as 0."""
     at_most: float
-    """An absent value counts as 0."""
+    """An absent score fails, and any other absent value counts as 0."""
     version: str
     """The value is unchanged since a read returned this version."""
 

@@ -206,7 +206,9 @@ async fn a_condition_on_a_score_names_a_column_and_a_period() {
         (r#""member":"ann","period":"all","at_most":9007199254740993"#, 200, ""),
         (r#""member":"ann","period":"all","at_most":9007199254740992"#, 412, "the period all of"),
         (r#""member":"bob","exists":false"#, 200, ""),
-        (r#""member":"bob","at_most":0"#, 200, ""),
+        (r#""member":"bob","at_most":0"#, 412, "but is absent"),
+        (r#""member":"bob","at_least":0"#, 412, "but is absent"),
+        (r#""member":"bob","column":"time","at_most":60"#, 412, r#""found":null"#),
         (r#""member":"bob","column":"time","at_least":1"#, 412, r#""found":null"#),
         (r#""member":"bob","column":"tim","at_most":1"#, 400, "has no column"),
         (r#""member":"bob","period":"week","at_most":1"#, 404, "unknown period"),
@@ -215,6 +217,8 @@ async fn a_condition_on_a_score_names_a_column_and_a_period() {
         let step = format!(r#"{{"check":{{"key":"quiz",{check}}}}}"#);
         expect(&at, ("post", URL, "", &body(&step)), status, text).await;
     }
+    let no_board = body(r#"{"check":{"key":"none","member":"ann","at_most":60}}"#);
+    expect(&at, ("post", URL, "", &no_board), 412, "but is absent").await;
     for (key, status, text) in [("none", 200, r#""value":null"#), ("items", 409, "wrong_type")] {
         let step = format!(r#"{{"get":{{"key":"{key}","member":"hat","period":"all"}}}}"#);
         expect(&at, ("post", URL, "", &body(&step)), status, text).await;

@@ -60,6 +60,8 @@ fn holds(condition: Condition<'_>, part: Part<'_>, found: &Found) -> bool {
             (Some(found), Some(expected)) => is_equal(&found, &expected),
             _ => false,
         },
+        // A member without a score must not pass as the fastest.
+        (Condition::Range(..), None) if matches!(part, Part::Member(_) | Part::Score(_)) => false,
         (Condition::Range(lowest, highest), _) => {
             is_within(found.as_deref().map_or("0", RawValue::get), part, lowest, highest)
         }

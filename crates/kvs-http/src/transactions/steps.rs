@@ -110,7 +110,7 @@ pub(crate) struct CheckStep {
     equals: Option<Box<RawValue>>,
     /// The version that `get` has returned for the target.
     version: Option<String>,
-    /// The lowest number that the target may hold. An absent target counts as 0, and a score as its first column.
+    /// The lowest number that the target may hold. A score counts as its first column. An absent score fails, and any other absent target counts as 0.
     #[schema(value_type = Option<f64>)]
     at_least: Option<Box<RawValue>>,
     /// The highest number that the target may hold, by the same rules.
