@@ -15,7 +15,7 @@ fn remnant(header: &[u8], end_ms: u64) -> Result<Option<Remnant>> {
     let is_due = DataType::due_ms_of(header).is_some_and(|due_ms| due_ms <= end_ms);
     let Some(layout) = layout.filter(|_| is_due) else { return Ok(None) };
     let (rows, header) = ((layout.live_rows)(header)?, Bytes(header.to_vec()));
-    Ok(Some(Remnant { header, rows, deleted_ms: None, waits_since_ms: None }))
+    Ok(Some(Remnant { header, rows, deleted_ms: None, waits_since_ms: None, first_row: None }))
 }
 
 /// Keeps the undelivered entries of the entity with this header. Call it before the entity is deleted or replaced.

@@ -40,6 +40,8 @@ pub struct Remnant {
     pub deleted_ms: Option<u64>,
     /// When the delivery of its current entry was first attempted.
     pub waits_since_ms: Option<u64>,
+    /// The key of its first row at the first delivery attempt, if it had any rows.
+    pub first_row: Option<Bytes>,
 }
 
 impl Remnant {
@@ -83,6 +85,20 @@ impl Remnant {
     pub fn has_timed_out(&self, refused: CommandId, clock: &dyn Clock) -> bool {
         self.waits_since_ms.is_some_and(|it| it.saturating_add(WAIT_MS_MAX) < clock.agreed_ms())
             && clock.now_ms().saturating_sub(refused.made_ms()) <= FRESH_ID_MS_MAX
+    }
+
+    /// Returns whether the entity's rows are still stored. The first call notes one of them, for the later calls to look up.
+    ///
+    /// A backup's base omits a deleted entity, but the later changes to its remnant are replayed. That leaves a remnant without rows.
+    pub async fn check_rows(&mut self, rows: &Rows) -> Result<bool> {
+        if let Some(Bytes(key)) = &self.first_row {
+            return Ok(rows.row(key).await?.is_some());
+        }
+        if self.waits_since_ms.is_none() {
+            let page = rows.scan(&scan(self.rows.clone()).limit(1)).await?;
+            self.first_row = page.rows().next().map(|row| Bytes(row.clustering.to_vec()));
+        }
+        Ok(true)
     }
 
     /// Deletes this remnant. Its rows become garbage.

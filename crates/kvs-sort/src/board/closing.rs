@@ -105,6 +105,10 @@ async fn drain(
     receipt: Option<Receipt>,
     env: &Env,
 ) -> Result<Outbox> {
+    if !remnant.check_rows(rows).await? {
+        remnant.abandon(rows, "the key's rows are missing, as after a restore").await?;
+        return Ok(Outbox::default());
+    }
     let (end_ms, now_ms) = (remnant.end_ms(), env.clock.agreed_ms());
     let mut board = Board::of(rows, &remnant.header.0, &*env.clock, end_ms)?;
     let stored = board.header.state.tail.value.clone();

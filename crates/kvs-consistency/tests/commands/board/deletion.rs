@@ -3,10 +3,11 @@
 use futures_util::TryStreamExt;
 use kvs_consistency::internal::discard;
 use kvs_consistency::{Board, Command, Entities};
-use kvs_core::CallOptions;
 use kvs_core::codec::Json;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
+use kvs_core::entity::lifecycle::MARKER;
 use kvs_core::entity::outbox::{Outbox, Receipt};
+use kvs_core::{Batch, CallOptions};
 use kvs_sort::board::{BoardCommand, ClosingWithWinners, Cycle, League, Period, Rules};
 
 use super::{DAY, FRIDAY, Fixture, HOUR, fill};
@@ -191,6 +192,31 @@ async fn a_deleted_board_tries_its_feed_again_after_a_long_stop() {
             let id = step(None).await;
             assert_ne!(step(Some(Receipt::Refused(id))).await, id);
         }
+        assert_eq!(delivered(&f).await, ["b season:1 0"]);
+    }
+}
+
+#[tokio::test]
+async fn a_deleted_board_whose_rows_are_missing_announces_nothing() {
+    for cycle in [Cycle::Season, Cycle::Daily] {
+        let f = Fixture::new();
+        f.kvs.register::<u8>("prizes").set(&1).await.unwrap();
+        let board = f.declare(daily().periods([cycle])).await;
+        for day in 1..=2 {
+            board.set("ann", 1).await.unwrap();
+            f.set_clock(FRIDAY + day * DAY);
+            if cycle == Cycle::Season {
+                board.close_season().await.unwrap();
+            }
+        }
+        delete(&f, "b").await;
+        f.walk().await;
+
+        // A standby has only the remnant and the marker if its base was saved after the deletion.
+        let keys = f.rows().await.into_iter().map(|(key, _)| key).filter(|key| key[0] > MARKER[0]);
+        f.store.rows().write(b"b", keys.fold(Batch::new(), Batch::delete)).await.unwrap();
+        delete(&f, "prizes").await;
+        f.declare(daily().periods([Cycle::Season])).await.close_season().await.unwrap();
         assert_eq!(delivered(&f).await, ["b season:1 0"]);
     }
 }
