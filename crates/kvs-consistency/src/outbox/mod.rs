@@ -157,10 +157,24 @@ pub(crate) async fn deliver(
     options: &CallOptions,
     checks_moves: bool,
 ) -> Result<Outbox, Failure> {
-    let mut receipt = None;
+    deliver_up_to(usize::MAX, sender, name, data_type, options, checks_moves).await
+}
+
+/// Like [`deliver`], but leaves the entries after the first `entries_max` to the entity's timer.
+pub(crate) async fn deliver_up_to(
+    entries_max: usize,
+    sender: &dyn Sender,
+    name: &Arc<[u8]>,
+    data_type: &DataType,
+    options: &CallOptions,
+    checks_moves: bool,
+) -> Result<Outbox, Failure> {
+    let (mut receipt, mut delivered) = (None, 0);
     loop {
         let outbox = advance(sender, name, data_type, receipt, options).await?;
-        let Some(outgoing) = &outbox.next else { return Ok(outbox) };
+        let Some(outgoing) = outbox.next.as_ref().filter(|_| delivered < entries_max) else {
+            return Ok(outbox);
+        };
         let feed = feed_of(name, outgoing);
         let outgoing = &Outgoing { feed: Bytes(feed.to_vec()), ..outgoing.clone() };
         if outbox.is_new || !is_delivered(sender, &feed, outgoing, options).await? {
@@ -184,6 +198,7 @@ pub(crate) async fn deliver(
             check_not_moving(sender, name, &feed).await?;
         }
         receipt = Some(Receipt::Delivered(outgoing.id));
+        delivered += 1;
         yield_now().await;
     }
 }

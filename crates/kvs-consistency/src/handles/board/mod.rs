@@ -179,12 +179,14 @@ where
     ///
     /// To make a retry safe, name the season: `board.period(Period::season(3)).close_season()` is refused once season 3
     /// is closed. The [closing](Self::closings) is normally in the feed when this returns. After a failure, or in a
-    /// transaction, it follows in the background.
+    /// transaction, it follows in the background. So do the parts after the first 20, in a league with many winners.
     pub async fn close_season(&self) -> Result<PeriodInfo> {
         let period = self.period.unwrap_or(Period::SEASON);
         let closed = self.write(BoardCommand::CloseSeason { period }).await?;
         if !self.executor.router().is_transaction() {
-            self.publish_closings().await.ok();
+            // That is enough for all the winners of a board without a league.
+            const ENTRIES_MAX: usize = 20;
+            self.publish_up_to(ENTRIES_MAX).await.ok();
         }
         Ok(closed)
     }
@@ -233,12 +235,18 @@ where
     /// [`WrongType`](kvs_core::DbaError::WrongType) if a key of another type has the feed's name. The closings wait until
     /// that key is deleted.
     pub async fn publish_closings(&self) -> Result<()> {
+        self.publish_up_to(usize::MAX).await
+    }
+
+    async fn publish_up_to(&self, entries_max: usize) -> Result<()> {
         // The outbox has the stored name of the feed.
         let (entity, router) =
             (self.entity.without_command(), self.executor.all_databases().router());
         let Some(data_type) = DataType::named(TYPE) else { return Ok(()) };
         let name = Arc::from(self.executor.selected().qualify(entity.name()));
-        let delivered = outbox::deliver(&router, &name, data_type, entity.options(), false).await;
+        let delivered =
+            outbox::deliver_up_to(entries_max, &router, &name, data_type, entity.options(), false)
+                .await;
         delivered.map(drop).map_err(|failure| self.error(failure))
     }
 

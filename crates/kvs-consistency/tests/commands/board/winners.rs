@@ -139,3 +139,15 @@ async fn a_rewind_forgets_the_parts_that_it_has_not_announced() {
     let winners = ranks(&entries(&f).await[1..]);
     assert_eq!((winners.len(), winners[0]), (200, (1, 0)));
 }
+
+#[tokio::test]
+async fn closing_a_season_waits_for_only_the_first_parts() {
+    let f = Fixture::new();
+    let board = f.declare(seasons(50).league(League::new(50))).await;
+    fill(&board, 1_000).await;
+    board.set("last", 0).await.unwrap();
+    board.close_season().await.unwrap();
+    assert_eq!(entries(&f).await.len(), 20);
+    f.walk().await;
+    assert!(entries(&f).await.iter().map(|it| it.part).eq(1..=21));
+}
