@@ -14,7 +14,7 @@ export function transact<const Steps extends readonly Step[]>(
 ): Promise<Results<Steps>> {
   const json = { steps: steps.map((step) => step.json) };
   const isRead = json.steps.every((step) => "get" in step || "check" in step);
-  // The owner of the first board that it writes runs a transaction best, because a board is the likeliest hot key.
+  // Send the transaction to the owner of the first board that it writes, because a board is the likeliest hot key.
   const home = json.steps.find((step) => "submit" in step || "remove_score" in step) ?? json.steps[0];
   const key = (Object.values(home ?? {})[0] as { key?: string } | undefined)?.key;
   // Decoding is a part of the attempt, so its failure doesn't claim that nothing has changed.

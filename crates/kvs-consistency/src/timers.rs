@@ -50,9 +50,9 @@ async fn stored_due_ms(store: &dyn EntityStore, name: &[u8]) -> Result<Option<u6
     Ok(remnants.chain(rows.header().await?).filter_map(|it| DataType::due_ms_of(&it)).min())
 }
 
-/// Completes the `writes` of a locked entity that [concern its outbox](remnants::concern_outbox), and adds what moves its timer
-/// to `log_writes`. Call it just before the submit.
-pub(crate) async fn update(
+/// Moves the timer of a locked entity in `log_writes`, and updates its remnant in `writes`. Call it just before the submit, if
+/// the writes [touch the outbox](remnants::touches_outbox).
+pub(crate) async fn update_with_remnant(
     store: &dyn EntityStore,
     name: &[u8],
     writes: &mut Batch,

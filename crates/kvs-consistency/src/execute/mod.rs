@@ -272,8 +272,8 @@ async fn with_rows(
         false => Vec::new(),
     };
     let mut writes = if is_invisible { scope.take().invisible() } else { scope.take() };
-    if remnants::concern_outbox(&writes) {
-        Box::pin(timers::update(store, name, &mut writes, &mut log_writes)).await?;
+    if remnants::touches_outbox(&writes) {
+        Box::pin(timers::update_with_remnant(store, name, &mut writes, &mut log_writes)).await?;
     }
     if expiry_timers::are_kept(store) {
         Box::pin(expiry_timers::update(

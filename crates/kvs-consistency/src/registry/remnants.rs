@@ -9,10 +9,10 @@ use kvs_core::{Batch, EntityStore, Op, Result};
 
 use super::DataType;
 
-/// Returns the remnant of the entity with this header, if it has an entry for its feed by the time `end_ms`.
-fn remnant(header: &[u8], end_ms: u64) -> Result<Option<Remnant>> {
+/// Returns the remnant of the entity with this header, if it has an entry for its feed by the time `removed_ms`.
+fn remnant(header: &[u8], removed_ms: u64) -> Result<Option<Remnant>> {
     let layout = DataType::with_outbox(header).and_then(|it| it.layout);
-    let is_due = DataType::due_ms_of(header).is_some_and(|due_ms| due_ms <= end_ms);
+    let is_due = DataType::due_ms_of(header).is_some_and(|due_ms| due_ms <= removed_ms);
     let Some(layout) = layout.filter(|_| is_due) else { return Ok(None) };
     let (rows, header) = ((layout.live_rows)(header)?, Bytes(header.to_vec()));
     Ok(Some(Remnant { header, rows, deleted_ms: None, waits_since_ms: None, first_row: None }))
@@ -33,7 +33,7 @@ pub(crate) async fn keep_outbox(rows: &Rows, header: &[u8], clock: &dyn Clock) -
 }
 
 /// Returns whether a command's `writes` may need an [`update`], or a new timer.
-pub(crate) fn concern_outbox(writes: &Batch) -> bool {
+pub(crate) fn touches_outbox(writes: &Batch) -> bool {
     writes.ops().iter().any(|op| match op {
         Op::Put { clustering, value } if clustering.is_empty() => {
             (!writes.keeps_due_time() || header::expires_at_ms(value).is_some())

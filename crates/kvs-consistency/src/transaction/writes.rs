@@ -37,8 +37,8 @@ impl FinishedWrites {
     ) -> Result<()> {
         let mut all = changelog::writes_for(store, &self.logged, env).await?;
         for (name, batch) in &mut self.batches {
-            if remnants::concern_outbox(batch) {
-                Box::pin(timers::update(store, name, batch, &mut all)).await?;
+            if remnants::touches_outbox(batch) {
+                Box::pin(timers::update_with_remnant(store, name, batch, &mut all)).await?;
             }
             if expiry_timers::are_kept(store) {
                 let rows = Rows::new(rows.clone(), name);

@@ -9,7 +9,8 @@
 //! A deletion writes the remnant. An expiry writes nothing, and an engine may drop the expired header. So an entity that will have
 //! an entry for its feed by the time it expires keeps an up-to-date remnant beside its header.
 //!
-//! While a remnant exists, [`lifecycle`](super::lifecycle) leaves the rows of its generation alone. The name is free all the same.
+//! While a remnant exists, [`lifecycle`](super::lifecycle) leaves the rows of its generation alone.
+//! Any new entity but a directory can use the name during that time.
 //!
 //! This module is for the other `kvs` crates, and is not a stable interface. Its functions expect the entity's lock.
 
@@ -66,12 +67,12 @@ impl Remnant {
             }
             next = page.resume.map(|token| scan.resume(token));
         }
-        all.sort_by_key(Self::end_ms);
+        all.sort_by_key(Self::removed_ms);
         Ok(all)
     }
 
     /// Returns when the entity was deleted, or expires.
-    pub fn end_ms(&self) -> u64 {
+    pub fn removed_ms(&self) -> u64 {
         self.deleted_ms.or_else(|| header::expires_at_ms(&self.header.0)).unwrap_or(u64::MAX)
     }
 

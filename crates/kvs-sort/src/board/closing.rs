@@ -72,7 +72,7 @@ pub(super) async fn outbox(rows: &Rows, receipt: Option<Receipt>, env: &Env) -> 
     let live = rows.header().await?;
     for mut remnant in Remnant::all(rows).await? {
         if remnant.deleted_ms.is_none() {
-            if remnant.is_copy_of(live.as_deref()) || env.clock.agreed_ms() < remnant.end_ms() {
+            if remnant.is_copy_of(live.as_deref()) || env.clock.agreed_ms() < remnant.removed_ms() {
                 continue;
             }
             // A next owner with a slower clock must not find the expired header, and announce its periods again.
@@ -109,8 +109,8 @@ async fn drain(
         remnant.abandon(rows, "the key's rows are missing, as after a restore").await?;
         return Ok(Outbox::default());
     }
-    let (end_ms, now_ms) = (remnant.end_ms(), env.clock.agreed_ms());
-    let mut board = Board::of(rows, &remnant.header.0, &*env.clock, end_ms)?;
+    let (removed_ms, now_ms) = (remnant.removed_ms(), env.clock.agreed_ms());
+    let mut board = Board::of(rows, &remnant.header.0, &*env.clock, removed_ms)?;
     let stored = board.header.state.tail.value.clone();
     if let Some(id) = stored.as_ref().map(|it| it.id)
         && receipt == Some(Receipt::Refused(id))
@@ -129,7 +129,7 @@ async fn drain(
     if outbox.next != stored || waited_since_ms.is_none() {
         remnant.set_header(&header::encode(super::TYPE, &board.header)?);
         (remnant.deleted_ms, remnant.waits_since_ms) =
-            (Some(end_ms), waited_since_ms.or(Some(now_ms)));
+            (Some(removed_ms), waited_since_ms.or(Some(now_ms)));
         rows.write(remnant.put(Batch::new())?).await?;
     }
     Ok(outbox)

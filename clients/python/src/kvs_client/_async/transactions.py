@@ -31,7 +31,7 @@ async def run_steps(transport: AsyncTransport, steps: Sequence[Step[T]], key: st
             raise
 
     body = {"steps": [{step.operation: step.arguments} for step in steps]}
-    # The owner of the first board that it writes runs a transaction best: a board is the likeliest hot key.
+    # Send the transaction to the owner of the first board that it writes: a board is the likeliest hot key.
     homes = [step for step in steps if step.operation in ("submit", "remove_score")] or steps
     name = homes[0].arguments.get("key") if homes else None
     if all(step.operation in ("get", "check") for step in steps):
