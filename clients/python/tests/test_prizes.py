@@ -70,7 +70,7 @@ def test_a_worker_can_stop_after_each_request(kvs: Kvs, page: ModuleType) -> Non
         return response
 
     kvs.board("stops").declare(**RULES)
-    for stop in (1, 2, 3):
+    for stop in (1, 2, 3, 4, 5):
         play(kvs, "stops", stop, players)
         left[0] = stop
         with patch.object(httpx.Client, "send", send_or_exit), pytest.raises(SystemExit):
@@ -89,6 +89,34 @@ def test_a_missing_closing_is_not_skipped(kvs: Kvs, page: ModuleType) -> None:
     kvs.counter("prizes/paid").add(1)
     page.pay_prizes()
     assert wallets(kvs, ["ida"]) == [100]
+
+
+def test_a_period_that_is_announced_again_is_paid_once(kvs: Kvs, page: ModuleType) -> None:
+    feed = kvs.feed("prizes")
+    for coins in (100, 200):
+        kvs.board("again").declare(**RULES)
+        play(kvs, "again", 1, ["joe"])
+        (closing,) = feed.entries(start=feed.info()["head"], oldest_first=True)
+        feed.add(closing["value"])
+        page.pay_prizes()
+        assert (wallets(kvs, ["joe"]), kvs.counter("prizes/paid").get()) == ([coins], closing["eid"] + 1)
+        kvs.transact(tx.delete("again"))
+
+
+def test_a_feed_behind_the_counter_stops_the_worker(kvs: Kvs, page: ModuleType) -> None:
+    kvs.counter("prizes/paid").add(1)
+    with pytest.raises(RuntimeError, match="behind"):
+        page.pay_prizes()
+    kvs.counter("prizes/paid").add(-1)
+
+
+def test_a_closing_without_winners_stops_the_worker(kvs: Kvs, page: ModuleType) -> None:
+    kvs.board("plain").declare(columns=RULES["columns"], periods=["season"], closings="prizes")
+    play(kvs, "plain", 1, ["kim"])
+    with pytest.raises(RuntimeError, match="no winners"):
+        page.pay_prizes()
+    kvs.counter("prizes/paid").add(1)
+    page.pay_prizes()
 
 
 def test_workers_pay_a_league_once_through_a_kill(own_cluster: list[Node]) -> None:

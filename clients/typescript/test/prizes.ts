@@ -46,7 +46,7 @@ test("a prize worker can stop after each request", async (t) => {
   const [payPrizes, players] = [await worker(), ["gus", "hal"]];
   const board = await declared("prizes/stops", RULES);
   const { fetch } = globalThis;
-  for (const stop of [1, 2, 3]) {
+  for (const stop of [1, 2, 3, 4, 5]) {
     await play(board, stop, players);
     let requests = 0;
     const { mock } = t.mock.method(globalThis, "fetch", async (url: string, init: RequestInit) => {
@@ -71,6 +71,34 @@ test("a missing closing is not skipped", async () => {
   await kvs.counter("prizes/paid").add(1);
   await payPrizes();
   same(await wallets(["ida"]), [100]);
+});
+
+test("a period that is announced again is paid once", async () => {
+  const [payPrizes, feed] = [await worker(), kvs.feed("prizes")];
+  for (const coins of [100, 200]) {
+    const board = await declared("prizes/again", RULES);
+    await play(board, 1, ["joe"]);
+    const { head } = await feed.info();
+    for (const { value } of await feed.entries({ from: head, oldestFirst: true }).toArray()) await feed.add(value);
+    await payPrizes();
+    same([await wallets(["joe"]), await paid()], [[coins], head + 1]);
+    await kvs.delete(board.name);
+  }
+});
+
+test("a feed behind the counter stops the prize worker", async () => {
+  const payPrizes = await worker();
+  await kvs.counter("prizes/paid").add(1);
+  await assert.rejects(payPrizes(), /behind/);
+  await kvs.counter("prizes/paid").add(-1);
+});
+
+test("a closing without winners stops the prize worker", async () => {
+  const payPrizes = await worker();
+  await play(await declared("prizes/plain", { periods: ["season"], closings: "prizes" }), 1, ["kim"]);
+  await assert.rejects(payPrizes(), /no winners/);
+  await kvs.counter("prizes/paid").add(1);
+  await payPrizes();
 });
 
 test("workers pay a league once through the kill of a node", async () => {
