@@ -47,6 +47,17 @@ def test_a_refused_purchase_or_trade_moves_nothing(kvs: Kvs, page: ModuleType) -
     assert (balances(kvs, "eve", "fay"), items(kvs, "eve", "fay")) == ([100, 0], [[], ["hat"]])
 
 
+def test_a_repeated_trade_moves_nothing(kvs: Kvs, page: ModuleType) -> None:
+    page.book("lea", "gift", 100)
+    kvs.set("items/max").add("cap")
+    page.trade("once", "max", "lea", "cap", 10)
+    page.trade("back", "lea", "max", "cap", 0)
+    with pytest.raises(ConditionFailedError) as refusal:
+        page.trade("once", "max", "lea", "cap", 10)
+    assert refusal.value.step == 0
+    assert (balances(kvs, "lea", "max"), items(kvs, "lea", "max")) == ([90, 10], [[], ["cap"]])
+
+
 def test_a_match_result_is_applied_entirely_and_once(kvs: Kvs, page: ModuleType) -> None:
     with pytest.raises(NotFoundError):
         page.finish_match("8", "gus", "hal", "br")

@@ -41,6 +41,17 @@ test("a refused purchase or trade moves nothing", async () => {
   same(await items(["eve", "fay"]), [[], ["hat"]]);
 });
 
+test("a repeated trade moves nothing", async () => {
+  const { book, trade } = await recipes();
+  await book("lea", "gift", 100);
+  await kvs.set("items/max").add("cap");
+  await trade("once", "max", "lea", "cap", 10);
+  await trade("back", "lea", "max", "cap", 0);
+  await assert.rejects(trade("once", "max", "lea", "cap", 10), { step: 0 });
+  same(await balances(["lea", "max"]), [90, 10]);
+  same(await items(["lea", "max"]), [[], ["cap"]]);
+});
+
 test("a match result is applied entirely, and once", async () => {
   const { finishMatch } = await recipes();
   await fails(finishMatch("8", "gus", "hal", "br"), "not_found");
