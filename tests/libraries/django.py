@@ -58,6 +58,9 @@ assert cache.get_or_set("e", lambda: "new") == "new"
 assert cache.touch("b", 0) and "b" not in cache
 cache.set_many({"m": 1, "n": 2}, timeout=60)
 assert cache.get_many(["m", "n"]) == {"m": 1, "n": 2}
+page = {f"row/{n}": n for n in range(100)}
+cache.set_many(page, timeout=60)
+assert cache.get_many(page) == page
 cache.touch("a", None)
 cache.delete_many(["a", "none"])
 assert cache.get("a") is None

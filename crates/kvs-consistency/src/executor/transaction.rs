@@ -30,7 +30,7 @@ const BACKOFF: Backoff = Backoff::from_millis(4, 500);
 /// A transaction holds the locks of its entities, so keep it short. Use only its own handles for those entities: a
 /// command through the store's handles, or a second transaction in the same task, would deadlock with it.
 ///
-/// On a cluster, its entities may be in up to 64 buckets. If they are in several, it may write 4 MiB and take 10 seconds, and the
+/// On a cluster, its entities may be in up to 256 buckets. If they are in several, it may write 4 MiB and take 10 seconds, and the
 /// ring needs feature level 5 ([`Apart`](kvs_core::DbaError::Apart)).
 ///
 /// If another process holds the locks, it does so for up to 2 seconds between commands and 10 seconds in total. After that, or

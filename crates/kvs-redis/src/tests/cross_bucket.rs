@@ -112,13 +112,13 @@ async fn bare_commands_lock_no_other_bucket() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_on_too_many_buckets_is_refused_with_the_way_out() {
     let many = |_, config: &mut ClusterConfig| {
-        config.node.hashing = Some(Hashing::new(32, 128).unwrap());
+        config.node.hashing = Some(Hashing::new(32, 512).unwrap());
     };
     let ring = Ring::start_configured::<3>(many).await;
     let mut raw = Raw::connect(&ring.ports[0]).await;
-    let numbers = Vec::from_iter((0..200).map(|n| n.to_string()));
+    let numbers = Vec::from_iter((0..450).map(|n| n.to_string()));
     let (keys, pairs) = (numbers.join(" "), numbers.join(" v ") + " v");
-    let script = "redis.call('DEL', 'list') for n = 0, 199 do redis.pcall('DEL', n) end";
+    let script = "redis.call('DEL', 'list') for n = 0, 449 do redis.pcall('DEL', n) end";
     raw.prepare(&format!("MSET {pairs}; RPUSH list {keys}")).await;
     for request in [
         format!("MULTI\r\nDEL {keys}\r\nEXEC\r\n"),
@@ -132,7 +132,7 @@ async fn a_transaction_on_too_many_buckets_is_refused_with_the_way_out() {
             error.starts_with("-ERR") && error.contains("database 1"),
             "{request:.20}: {reply}"
         );
-        assert_eq!(raw.run(&format!("EXISTS list {keys}")).await, ":201\r\n", "{request:.20}");
+        assert_eq!(raw.run(&format!("EXISTS list {keys}")).await, ":451\r\n", "{request:.20}");
     }
     ring.stop().await;
 }

@@ -27,8 +27,8 @@ use crate::transaction::{
     Names, OpenTransaction, ended, failed, is_copied, may_span_buckets, refused, retryable,
 };
 
-/// The maximum number of buckets in a transaction.
-pub(super) const BUCKETS_MAX: usize = 64;
+/// The maximum number of buckets in a transaction. Its concurrent requests then fit into the region's calls to one node.
+const BUCKETS_MAX: usize = 256;
 const BUCKETS: &str =
     "the number of buckets in a transaction, which a common hash tag or database 1 reduces to one,";
 /// How long it may take to commit once it has begun.

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::CrossBucket;
-use super::coordinator::{BUCKETS_MAX, Phase, not_applied};
+use super::coordinator::{Phase, not_applied};
 use crate::protocol::branch::{
     BYTES_MAX, Part, PartRefusal, Prepare, PreparedPart, Request, Step, check_bytes,
 };
@@ -32,8 +32,10 @@ use crate::transaction::{Local, Names, OpenTransaction, Reservation, TRY_MAX, en
 const HOME_TIMEOUTS: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(400)];
 /// How old the transaction's time may be once it has all locks. An older one would shorten the TTLs that it sets.
 const TIME_AGE_MAX: Duration = Duration::from_millis(500);
+/// The maximum number of parts. More of them would rarely be prepared within [`TIME_AGE_MAX`].
+const PARTS_MAX: usize = 64;
 /// The maximum size of the results of a part.
-const RESULTS_BYTES_MAX: usize = BYTES_MAX / BUCKETS_MAX;
+const RESULTS_BYTES_MAX: usize = BYTES_MAX / PARTS_MAX;
 
 /// Runs the encoded steps of a port in a transaction on the given entities. Returns their results, or `None` to decline.
 pub(crate) type PartRunner = Arc<
@@ -105,7 +107,7 @@ impl CrossBucket {
         parts: Parts,
         options: &CallOptions,
     ) -> Result<Option<Begun>> {
-        if parts.others.len() >= BUCKETS_MAX {
+        if parts.others.len() >= PARTS_MAX {
             return Ok(None);
         }
         let (parts, options) = (Arc::new(parts), self.step_options(options)?);
