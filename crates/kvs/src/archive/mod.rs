@@ -29,6 +29,7 @@ mod manifest;
 mod orphans;
 mod output;
 mod part;
+mod passes;
 mod plan;
 mod preflight;
 #[cfg(any(feature = "cluster", feature = "client"))]

@@ -17,7 +17,7 @@ use super::orphans::is_directory;
 use super::read::Visitor;
 use super::selection::Selection;
 use super::unreadable::Unreadable;
-use super::users;
+use super::{passes, users};
 use crate::internal::suspended_ttl;
 
 /// The clustering key and value of an entity's row.
@@ -34,6 +34,8 @@ pub(super) struct Plan {
     pub(super) has_redis_settings: bool,
     /// Whether any selected key is one that a move of database 0 takes along.
     pub(super) has_movable_keys: bool,
+    /// Whether any is a board that [announces](passes::announces) closings.
+    pub(super) has_closings: bool,
     pub(super) level: NeededLevel,
     #[cfg(feature = "search")]
     pub(super) index_keys: super::index_keys::IndexKeys,
@@ -54,6 +56,7 @@ impl Plan {
             users: None,
             has_redis_settings: false,
             has_movable_keys: false,
+            has_closings: false,
             level: NeededLevel::default(),
             #[cfg(feature = "search")]
             index_keys: Default::default(),
@@ -68,7 +71,7 @@ impl Plan {
         self.unreadable.lock().unwrap_or_else(PoisonError::into_inner).description()
     }
 
-    /// Filters the archive's rows to the selected ones. Call it only once.
+    /// Filters the archive's rows to the selected ones. Only the first call selects the chunks of files.
     pub(super) fn select(
         &mut self,
         pages: BoxStream<'static, Vec<StoredRow>>,
@@ -131,6 +134,7 @@ impl Visitor for Plan {
                     self.has_redis_settings |= name == crate::internal::RedisSettings::NAME;
                     self.has_movable_keys = self.has_movable_keys
                         || Database::of(name).is_zero() && !is_directory(value);
+                    self.has_closings = self.has_closings || passes::announces(row);
                     self.end_directory()?;
                     let needs_chunks = self.selection.is_partial() && is_directory(value);
                     self.directory = needs_chunks.then(Vec::new);

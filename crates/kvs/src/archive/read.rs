@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use futures_util::TryStreamExt;
 use kvs_core::env::blocking;
 use kvs_core::{BoxStream, DbaError, StoredRow, stream};
+use parking_lot::Mutex;
 use zip::ZipArchive;
 
 use super::counts::Counter;
@@ -62,10 +63,11 @@ impl<V: Visitor> Visitor for Cancellable<V> {
 }
 
 /// A fully verified archive.
+#[derive(Clone)]
 pub(super) struct ArchiveReader {
     path: PathBuf,
-    zip: ZipArchive<File>,
-    manifest: Manifest,
+    zip: Arc<Mutex<ZipArchive<File>>>,
+    manifest: Arc<Manifest>,
     /// When the backup began, if the archive records it.
     pub(super) taken_ms: Option<u64>,
     /// The time of its records, if they are older.
@@ -115,6 +117,7 @@ impl ArchiveReader {
         let times = comment.strip_prefix(manifest::TAKEN).unwrap_or_default();
         let (taken, records) = times.split_once(manifest::RECORDS_TAKEN).unwrap_or((times, ""));
         let (taken_ms, records_ms) = (taken.parse().ok(), records.parse().ok());
+        let (zip, manifest) = (Arc::new(Mutex::new(zip)), Arc::new(manifest));
         Ok(Self { path, zip, manifest, taken_ms, records_ms, has_replies, cluster_id })
     }
 
@@ -135,6 +138,11 @@ impl ArchiveReader {
                 .to_owned());
         }
         Ok((zip, manifest))
+    }
+
+    /// Returns the number of rows.
+    pub(super) fn rows(&self) -> u64 {
+        self.manifest.parts().map(|part| part.rows).sum()
     }
 
     /// Streams the rows to restore, one part at a time.
@@ -159,7 +167,7 @@ impl ArchiveReader {
         mut progress: impl FnMut(Progress) + Send + 'static,
     ) -> BoxStream<'static, Vec<StoredRow>> {
         let parts: Vec<Part> = self.manifest.parts().cloned().collect();
-        let total = Some(parts.iter().map(|part| part.rows).sum());
+        let total = Some(self.rows());
         let mut done = 0;
         let mut report = move |rows: u64| {
             done += rows;
@@ -177,8 +185,9 @@ impl ArchiveReader {
         })
     }
 
-    fn part(mut self, part: &Part) -> Result<(Self, Vec<StoredRow>), ArchiveError> {
-        match read_part(&mut self.zip, part) {
+    fn part(self, part: &Part) -> Result<(Self, Vec<StoredRow>), ArchiveError> {
+        let rows = read_part(&mut self.zip.lock(), part);
+        match rows {
             Ok(rows) => Ok((self, rows)),
             // Not `Refused`: the archive was intact when opened, and part of it is already loaded.
             Err(problem) => {

@@ -3,7 +3,7 @@
 //! 1. The archive is verified in full, which also yields the [`Plan`].
 //! 2. A replacing restore blocks a cluster's writes (`lock.rs`), and deletes the selected keys (`clear.rs`). Any other restore
 //!    drops the search indexes whose keys get other data (`index_keys.rs`).
-//! 3. The selected rows are loaded, and the search indexes that they outdate are emptied. Then writes resume.
+//! 3. The selected rows are loaded (`passes.rs`), and the search indexes that they outdate are emptied. Then writes resume.
 //! 4. The users are loaded or kept (`users.rs`). They come last, because they may lock out the client that is restoring.
 //! 5. The emptied indexes are rebuilt. If that fails, the next search does it.
 
@@ -21,7 +21,7 @@ use super::read::ArchiveReader;
 use super::replies::load_embedded;
 use super::selection::{RestoreOptions, Selection};
 use super::users::{LoadUsers, RestoredUsers};
-use super::{ArchiveError, Progress, orphans};
+use super::{ArchiveError, Progress, orphans, passes};
 use crate::error::{Error, Result};
 use crate::kvs::{Kvs, Mode};
 
@@ -173,10 +173,15 @@ impl Kvs {
             Some(_) => (!archive.has_replies).then_some(REPLIES_MISSING),
         };
         let records_ms = archive.records_ms;
-        let pages = plan.select(archive.pages(progress));
+        // A replacing restore blocks the closings along with all other writes.
+        let passes = match plan.has_closings && !options.replace {
+            true => Vec::from(passes::boards_last(&archive, progress)),
+            false => vec![archive.pages(progress)],
+        };
+        let passes = Vec::from_iter(passes.into_iter().map(|pages| plan.select(pages)));
         let loaded = match options.replace {
-            true => store.replace_with(path, &plan, pages).await?,
-            false => store.load_selected(&plan, pages, false).await?,
+            true => store.replace_with(path, &plan, passes).await?,
+            false => store.load_selected(&plan, passes, false).await?,
         };
         // A node does this itself for a client, and before it finishes a replacing restore.
         #[cfg(feature = "cluster")]
@@ -224,7 +229,7 @@ impl Kvs {
 
     /// Deletes the selected keys, and loads those of the archive.
     #[boxed]
-    async fn replace_with(&self, path: &Path, plan: &Plan, pages: Pages) -> Result<Loaded> {
+    async fn replace_with(&self, path: &Path, plan: &Plan, passes: Vec<Pages>) -> Result<Loaded> {
         let interrupted = |is_read_only| {
             move |error| {
                 let (path, source) = (path.to_owned(), Box::new(error));
@@ -235,7 +240,7 @@ impl Kvs {
             Mode::Embedded { store, entities } => {
                 let replaced = async {
                     self.clear_embedded(store, entities, &plan.selection).await?;
-                    self.load_selected(plan, pages, true).await
+                    self.load_selected(plan, passes, true).await
                 };
                 Box::pin(replaced).await.map_err(interrupted(false))
             }
@@ -249,7 +254,7 @@ impl Kvs {
                     if !plan.selection.is_partial() && !plan.has_redis_settings {
                         writer.reset_redis_settings().await?;
                     }
-                    let loaded = writer.load_selected(plan, pages, true).await?;
+                    let loaded = writer.load_selected(plan, passes, true).await?;
                     lock.finish().await?;
                     Ok::<_, Error>(loaded)
                 };
@@ -266,9 +271,18 @@ impl Kvs {
         expect(unused_variables, reason = "only search indexes need the plan")
     )]
     #[boxed]
-    async fn load_selected(&self, plan: &Plan, pages: Pages, is_cleared: bool) -> Result<Loaded> {
+    async fn load_selected(
+        &self,
+        plan: &Plan,
+        passes: Vec<Pages>,
+        is_cleared: bool,
+    ) -> Result<Loaded> {
+        let mut rows = 0;
+        for pages in passes {
+            rows += Box::pin(self.load_rows(pages, is_cleared)).await?;
+        }
         Ok(Loaded {
-            rows: Box::pin(self.load_rows(pages, is_cleared)).await?,
+            rows,
             #[cfg(feature = "search")]
             emptied: Box::pin(self.reset_outdated_indexes(plan)).await?,
         })

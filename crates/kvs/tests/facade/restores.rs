@@ -248,6 +248,36 @@ mod cluster {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    async fn a_closing_that_is_announced_during_a_restore_stays_in_its_feed() {
+        use kvs::board::{Cycle, Rules};
+
+        let directory = tempfile::tempdir().unwrap();
+        let (source, path) = (Kvs::memory(), directory.path().join("zip"));
+        let rules = Rules::default().periods([Cycle::Season]).closings("prizes");
+        source.board::<String, i64>("cup", &rules).await.unwrap().close_season().await.unwrap();
+        // These put the board and its feed into different parts of the archive.
+        for name in ["d", "e", "f"] {
+            source.register::<String>(name).set(&"x".repeat(5 << 20)).await.unwrap();
+        }
+        let step = source.transaction(["cup"]).await.unwrap();
+        step.existing_board::<String, i64>("cup").close_season().await.unwrap();
+        step.commit().await.unwrap();
+        let rows = source.save(&path, |_| {}).await.unwrap();
+
+        let kvs = start_node(directory.path()).await;
+        let board = kvs.existing_board::<String, i64>("cup");
+        let (early, runtime) = (board.clone(), tokio::runtime::Handle::current());
+        // The node does the same every two seconds.
+        let announce = move |_| {
+            drop(tokio::task::block_in_place(|| runtime.block_on(early.publish_closings())));
+        };
+        assert_eq!(kvs.load(&path, announce).await.unwrap(), rows);
+        board.publish_closings().await.unwrap();
+        assert_eq!(kvs.feed::<String>("prizes").len().await.unwrap(), 2);
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     async fn a_node_does_not_repeat_a_split_transaction() {
         let directory = tempfile::tempdir().unwrap();
         let kvs = start_node(directory.path()).await;
