@@ -328,7 +328,7 @@ pub(crate) const COMMANDS: Group = Group {
             "Stops a primary's writes for a switch to a standby, and ships the last ones. Returns a time that includes them all. PROMOTED tells the primary that the switch is complete.",
             &[Admin, NoScript, NoMulti], &[], run!(backups::switch)),
         Command::new("RING.TRANSACTIONS", 1, "", "Returns the transactions that have locked keys for over a second, as JSON.",
-            &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(transactions)).audit(|_| Audit::Never),
+            &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(transactions)),
         Command::new("RING.UPGRADE", 1, "", "Raises the feature level after all nodes have been upgraded.",
             &[Admin, NoScript, NoMulti], &[], run!(upgrade)),
         Command::new("RING.WRITES", -2, "STOP id client|KEEP id|RESUME id",
