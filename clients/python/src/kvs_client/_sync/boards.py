@@ -25,7 +25,7 @@ from .transport import Transport
 IMPORT_SECONDS_PER_BYTE = 4 / 2**20
 """A node is silent while it imports, so a replacement gets this much more time."""
 AMONG_URL_BYTES_MAX = 4000
-"""Longer lists of members go into a POST, which tokens and read-only passwords can't send."""
+"""Proxies limit URLs, so a longer list of members goes into a POST. A token can't send that."""
 
 
 class Board(Handle):
@@ -257,7 +257,8 @@ class Board(Handle):
     def among(self, members: Iterable[str]) -> types.BoardPage:
         """Ranks up to 1,000 members, such as friends."""
         path, members = f"{self._path}/among", names(members)
-        if 0 < sum(len(f"&member={member and segment(member)}") for member in members) <= AMONG_URL_BYTES_MAX:
+        url_bytes = sum(len(f"&member={member and segment(member)}") for member in members)
+        if url_bytes <= AMONG_URL_BYTES_MAX or self._transport.has_token:
             return self._transport.get(types.BoardPage, path, self._ranked(member=members))
         return self._transport.get(types.BoardPage, path, self._ranked(), json={"members": members})
 
