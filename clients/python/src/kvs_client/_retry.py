@@ -87,7 +87,8 @@ class Retry:
 
 def _covers_all_attempts(error: KvsError) -> bool:
     """Whether the node would have repeated the response of an applied attempt instead of this error."""
-    if error.code == "standby":
+    # A response without a code may come from a proxy.
+    if error.code in (None, "standby"):
         return False
     if isinstance(error, InvalidError):
         return error.step is not None
