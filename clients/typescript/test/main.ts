@@ -2,6 +2,7 @@
 
 import { test } from "node:test";
 import { cluster } from "./fixture.js";
+import "./cases.js";
 import "./data.js";
 import "./leagues.js";
 import "./transactions.js";
