@@ -142,10 +142,10 @@ def response_error(response: httpx.Response) -> KvsError:
     """Converts an error response of a node or a proxy."""
     status = response.status_code
     kind = ERRORS.get(status, KvsError)
-    try:
-        body = response.json()
+    body = _node_error(response)
+    if body:
         message = body["error"]
-    except (ValueError, KeyError, TypeError):
+    else:
         message = f"status {status} from {response.url.netloc.decode()}"
         if response.is_redirect:
             message += ", a redirect; put the final address in `nodes`"
@@ -156,13 +156,22 @@ def response_error(response: httpx.Response) -> KvsError:
     if body.get("retry") or (status == 500 and body.get("changed") == "unknown"):
         kind = UnavailableError
     elif kind is NotFoundError and "changed" not in body:
-        kind = NoRouteError if str(message).startswith("no such route") else NoItemError
+        kind = NoRouteError if message.startswith("no such route") else NoItemError
     error = ERRORS_BY_CODE.get(str(body.get("code")), kind)(message)
     error.status, error.code, error.step = status, body.get("code"), body.get("step")
     if isinstance(error, ConditionFailedError):
         error.found = body.get("found")
     error.outcome = "unknown" if body.get("changed") == "unknown" else "not_applied"
     return error
+
+
+def _node_error(response: httpx.Response) -> Any:
+    """Returns the body if it has the form of a node's error. A gateway may send other JSON."""
+    try:
+        body = response.json()
+    except ValueError:
+        return None
+    return body if isinstance(body, dict) and isinstance(body.get("error"), str) else None
 
 
 def network_error(node: str, cause: httpx.RequestError) -> KvsError:
