@@ -8,7 +8,7 @@ import { fitsPath, type Query } from "./request.js";
 import { runStep } from "./transaction.js";
 import type { Transport } from "./transport.js";
 import { tx } from "./tx.js";
-import type { Optional, PageOptions, ReadOptions, Schemas, With, WriteOptions } from "./types.js";
+import type { Numeric, Optional, PageOptions, ReadOptions, Schemas, TextOrBytes, With, WriteOptions } from "./types.js";
 
 /** `among` sends a longer list in the body, because proxies limit URLs. */
 const QUERY_LENGTH_MAX = 4_000;
@@ -18,9 +18,20 @@ export type Score = Schemas["JsonScore"];
 export type Mode = Schemas["SubmitMode"];
 export type Rules = Schemas["BoardDeclaration"];
 export type Submission = Schemas["Submission"];
-export type BoardEntry<M = string> = With<Schemas["BoardEntry"], { member: M }>;
+export type SubmitResult = With<
+  Schemas["SubmitResult"],
+  {
+    score: Numeric[] | null;
+    /** The data of the previous best score. Present only if `best` has replaced it with other data. */
+    displaced?: TextOrBytes;
+    /** The results in the other open periods. */
+    other_periods?: SubmitResult[];
+  }
+>;
+type Entry<M> = { member: M; score: Numeric[]; data: TextOrBytes | null };
+export type BoardEntry<M = string> = With<Schemas["BoardEntry"], Entry<M>>;
 export type BoardPage<M = string> = With<Schemas["BoardPage"], { entries: BoardEntry<M>[] }>;
-export type CohortEntry<M = string> = With<Schemas["CohortEntry"], { member: M }>;
+export type CohortEntry<M = string> = With<Schemas["CohortEntry"], Entry<M>>;
 export type CohortView<M = string> = With<Schemas["CohortView"], { entries: CohortEntry<M>[] }>;
 export type Cohort<M = string> = With<Schemas["Cohort"], { entries: CohortEntry<M>[]; period: Schemas["BoardPeriod"] }>;
 /** The JSON value of an entry in a feed of closings. Only a board with the rule `winners` adds the last three fields. */
@@ -61,7 +72,7 @@ type ScoreRange = Optional<{ min: Score; max: Score }>;
 
 /** A live ranking. It has no period while the board doesn't exist. */
 export type LiveBoard<M = string> = Live<{
-  entries: (Pick<BoardEntry<M>, "rank" | "member" | "score"> & { data?: Schemas["TextOrBytes"] })[];
+  entries: (Pick<BoardEntry<M>, "rank" | "member" | "score"> & { data?: TextOrBytes })[];
   period?: Schemas["BoardPeriod"];
 }>;
 export type LiveCohort<M = string> = Live<Partial<CohortView<M>> & { entries: CohortEntry<M>[] }>;
@@ -108,22 +119,20 @@ export class Board<M = string> {
   }
 
   /** Submits a score to all open periods. Fails with `conflict` if the selected period has closed. */
-  submit(mode: Mode, member: string, score: Score, options: SubmitOptions = {}): Promise<Schemas["SubmitResult"]> {
+  submit(mode: Mode, member: string, score: Score, options: SubmitOptions = {}): Promise<SubmitResult> {
     const json = { mode, score, data: options.data ?? null };
     if (!fitsPath(member))
-      return this.submitAll(mode, [{ member, score, data: json.data }], options).then(
-        ([it]) => it as Schemas["SubmitResult"],
-      );
+      return this.submitAll(mode, [{ member, score, data: json.data }], options).then(([it]) => it as SubmitResult);
     return this.#transport.call("submit_score", { path: [this.name, member], query: this.#view, json }, options);
   }
 
   /** Replaces the member's score. */
-  set(member: string, score: Score, options?: SubmitOptions): Promise<Schemas["SubmitResult"]> {
+  set(member: string, score: Score, options?: SubmitOptions): Promise<SubmitResult> {
     return this.submit("set", member, score, options);
   }
 
   /** Adds to the member's score. */
-  add(member: string, score: Score, options?: SubmitOptions): Promise<Schemas["SubmitResult"]> {
+  add(member: string, score: Score, options?: SubmitOptions): Promise<SubmitResult> {
     return this.submit("add", member, score, options);
   }
 
@@ -131,12 +140,12 @@ export class Board<M = string> {
    * Keeps the better of the stored score and this one. Each period's result has the replaced data as `displaced`.
    * Don't delete what that data points to if the result has `keep_displaced`, because a closed period may still have it.
    */
-  best(member: string, score: Score, options?: SubmitOptions): Promise<Schemas["SubmitResult"]> {
+  best(member: string, score: Score, options?: SubmitOptions): Promise<SubmitResult> {
     return this.submit("best", member, score, options);
   }
 
   /** Submits up to 1,000 scores atomically. */
-  async submitAll(mode: Mode, entries: Submission[], options: WriteOptions = {}): Promise<Schemas["SubmitResult"][]> {
+  async submitAll(mode: Mode, entries: Submission[], options: WriteOptions = {}): Promise<SubmitResult[]> {
     const args = { path: [this.name], query: this.#view, json: { mode, entries } };
     return (await this.#transport.call("submit_scores", args, options)).results;
   }

@@ -6,12 +6,12 @@ import { events, type ServerEvent, type Topic } from "./events.js";
 import { Live, type LiveOptions, type Reducer } from "./live.js";
 import type { Pages } from "./pages.js";
 import { backoffMs, pause, type Transport } from "./transport.js";
-import type { PageOptions, Schemas, With } from "./types.js";
+import type { PageOptions, Schemas, TextOrBytes, With } from "./types.js";
 
 const WINDOW_MAX = 1_000;
 
 /** An entry, with the name of its feed. */
-export type FeedEntry<T = string> = With<Schemas["FeedEntry"], { feed: Schemas["TextOrBytes"]; value: T }>;
+export type FeedEntry<T = string> = With<Schemas["FeedEntry"], { feed: TextOrBytes; value: T }>;
 
 /** An event of a feed or a timeline. Its `position` resumes the stream after it, at any node. */
 export type FeedChange<T = string> = { position: string } & (

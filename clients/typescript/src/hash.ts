@@ -3,7 +3,7 @@ import { pathName } from "./request.js";
 import { runStep } from "./transaction.js";
 import type { Transport } from "./transport.js";
 import { tx } from "./tx.js";
-import type { PageOptions, ReadOptions, WriteOptions } from "./types.js";
+import type { Numeric, PageOptions, ReadOptions, WriteOptions } from "./types.js";
 
 /** A hash of the Redis port. The first write creates it. */
 export class Hash {
@@ -33,7 +33,7 @@ export class Hash {
   }
 
   /** Adds to a field's 64-bit integer, which starts at 0, and returns the new value. */
-  async add(field: string, amount: number | bigint = 1, options?: WriteOptions): Promise<number | bigint> {
+  async add(field: string, amount: number | bigint = 1, options?: WriteOptions): Promise<Numeric> {
     return runStep(this.#transport, tx.hash(this.name).add(field, amount), options);
   }
 

@@ -22,5 +22,15 @@ export type * from "./timeline.js";
 export { issueToken, type TokenOptions } from "./token.js";
 export type * from "./tx.js";
 export { tx } from "./tx.js";
-export type { CallOptions, KvsOptions, PageOptions, ReadOptions, Schemas, WriteOptions } from "./types.js";
+export type {
+  CallOptions,
+  KvsOptions,
+  Numeric,
+  PageOptions,
+  ReadOptions,
+  ReplyTypes,
+  Schemas,
+  TextOrBytes,
+  WriteOptions,
+} from "./types.js";
 export type { UpdateOptions } from "./update.js";

@@ -2,7 +2,7 @@ import { KvsError } from "./error.js";
 import { runStep } from "./transaction.js";
 import type { Transport } from "./transport.js";
 import { tx } from "./tx.js";
-import type { Optional, ReadOptions, WriteOptions } from "./types.js";
+import type { Numeric, Optional, ReadOptions, WriteOptions } from "./types.js";
 import { decodeCounter } from "./values.js";
 
 /** A string key of the Redis port. */
@@ -48,12 +48,12 @@ export class Counter {
   }
 
   /** Returns the value, which is 0 for a missing key. */
-  async get(options?: ReadOptions): Promise<number | bigint> {
+  async get(options?: ReadOptions): Promise<Numeric> {
     return decodeCounter(this.name, await this.#transport.findText("get_register", { path: [this.name] }, options));
   }
 
   /** Adds an amount, which may be negative, and returns the new value. */
-  async add(amount: number | bigint = 1, options?: WriteOptions): Promise<number | bigint> {
+  async add(amount: number | bigint = 1, options?: WriteOptions): Promise<Numeric> {
     return runStep(this.#transport, tx.counter(this.name).add(amount), options);
   }
 }

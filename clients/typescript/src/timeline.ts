@@ -11,7 +11,7 @@ import {
 import { type Codec, jsonCodec } from "./encoding.js";
 import { type Pages, pages } from "./pages.js";
 import type { Transport } from "./transport.js";
-import type { CallOptions, PageOptions, Schemas, WriteOptions } from "./types.js";
+import type { CallOptions, PageOptions, Schemas, TextOrBytes, WriteOptions } from "./types.js";
 
 /** An entry, with its position in the merged order. */
 export type TimelineEntry<T = string> = FeedEntry<T> & { cursor: string };
@@ -81,7 +81,7 @@ export class Timeline<T = string> extends Merge<T> {
   }
 
   /** Returns the names of the followed feeds. */
-  async following(options?: CallOptions): Promise<Schemas["TextOrBytes"][]> {
+  async following(options?: CallOptions): Promise<TextOrBytes[]> {
     return (await this.#transport.call("list_followed_feeds", { path: [this.name] }, options)).feeds;
   }
 

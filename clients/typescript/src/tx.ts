@@ -1,12 +1,12 @@
 // Builds the steps of transactions, with the method names of the handles.
 
-import type { Mode, Score, SubmitOptions } from "./board.js";
+import type { Mode, Score, SubmitOptions, SubmitResult } from "./board.js";
 import { type Codec, jsonCodec, textCodec } from "./encoding.js";
 import { invalid } from "./error.js";
 import { pathName } from "./request.js";
 import { booleanStep, type Condition, checkStep, Read, Step } from "./step.js";
 import type { TableKey } from "./table.js";
-import type { Optional, Schemas } from "./types.js";
+import type { Numeric, Optional, Schemas } from "./types.js";
 import { decodeCounter, decodeFeed, decodeHash, decodeMember, decodeScore, decodeSet, decodeText } from "./values.js";
 
 type Target = Schemas["StepTarget"];
@@ -61,12 +61,12 @@ export class CounterSteps extends KeySteps {
   }
 
   /** Returns the value, which is 0 for a missing key. */
-  get(): Read<number | bigint> {
+  get(): Read<Numeric> {
     return new Read(this.target, (value) => decodeCounter(this.target.key, decodeText(value)));
   }
 
   /** Adds an amount, which may be negative, and returns the new value. */
-  add(amount: number | bigint = 1): Step<number | bigint> {
+  add(amount: number | bigint = 1): Step<Numeric> {
     return increment(this.target, amount);
   }
 }
@@ -99,7 +99,7 @@ export class HashSteps extends KeySteps {
   }
 
   /** Adds to a field's 64-bit integer, which starts at 0, and returns the new value. */
-  add(field: string, amount: number | bigint = 1): Step<number | bigint> {
+  add(field: string, amount: number | bigint = 1): Step<Numeric> {
     return increment(this.#field(field), amount);
   }
 
@@ -185,7 +185,7 @@ export class TableSteps<T extends object = Record<string, unknown>> extends KeyS
     key: TableKey,
     field: (keyof T & string) | `${keyof T & string}.${string}`,
     amount: number | bigint = 1,
-  ): Step<number | bigint> {
+  ): Step<Numeric> {
     return increment(this.#field(key, field), amount);
   }
 
@@ -267,28 +267,28 @@ export class ScoreSteps extends KeySteps {
   }
 
   /** Returns the columns of a member's score, if it has one. */
-  score(member: string): Read<(number | bigint)[] | undefined> {
+  score(member: string): Read<Numeric[] | undefined> {
     return new Read(this.#member(member), decodeScore);
   }
 
   /** Submits a score to all open periods. */
-  submit(mode: Mode, member: string, score: Score, options: ScoreOptions = {}): Step<Schemas["SubmitResult"]> {
+  submit(mode: Mode, member: string, score: Score, options: ScoreOptions = {}): Step<SubmitResult> {
     const submit = { ...this.target, mode, member, score, data: options.data ?? null, period: this.#period };
     return new Step({ submit }, (result) => result);
   }
 
   /** Replaces the member's score. */
-  set(member: string, score: Score, options?: ScoreOptions): Step<Schemas["SubmitResult"]> {
+  set(member: string, score: Score, options?: ScoreOptions): Step<SubmitResult> {
     return this.submit("set", member, score, options);
   }
 
   /** Adds to the member's score. */
-  add(member: string, score: Score, options?: ScoreOptions): Step<Schemas["SubmitResult"]> {
+  add(member: string, score: Score, options?: ScoreOptions): Step<SubmitResult> {
     return this.submit("add", member, score, options);
   }
 
   /** Keeps the better of the stored score and this one. */
-  best(member: string, score: Score, options?: ScoreOptions): Step<Schemas["SubmitResult"]> {
+  best(member: string, score: Score, options?: ScoreOptions): Step<SubmitResult> {
     return this.submit("best", member, score, options);
   }
 
@@ -320,7 +320,7 @@ function required<T>(role: string, value: T): T {
   return value;
 }
 
-function increment(target: Target, amount: number | bigint): Step<number | bigint> {
+function increment(target: Target, amount: number | bigint): Step<Numeric> {
   if (typeof amount === "bigint" ? BigInt.asIntN(64, amount) !== amount : !Number.isSafeInteger(amount))
     throw invalid(`the amount must be an exact 64-bit integer, not ${amount}`);
   return new Step({ increment: { ...target, by: amount as number } }, ({ sum }: Schemas["StepSum"]) => sum);

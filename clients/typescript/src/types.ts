@@ -11,6 +11,27 @@ export type Optional<T> = { [K in keyof T]?: T[K] | undefined };
 /** `T` with more specific types for some of its fields. */
 export type With<T, Fields> = Omit<T, keyof Fields> & Fields;
 
+/**
+ * Narrows the types of replies in a whole program. Nothing changes at run time, so no integer is ever rounded.
+ *
+ * ```ts
+ * declare module "kvs-client" {
+ *   interface ReplyTypes {
+ *     integer: number; // no counter or score exceeds 2^53
+ *     text: string; // entries' data and feeds' names are UTF-8
+ *   }
+ * }
+ * ```
+ */
+// biome-ignore lint/suspicious/noEmptyInterface: a program adds the fields
+export interface ReplyTypes {}
+
+/** A counter or a column of a score in a reply. An integer beyond 2^53 is a bigint. `ReplyTypes` can narrow this. */
+export type Numeric = ReplyTypes extends { integer: number } ? number : number | bigint;
+
+/** An entry's data or a feed's name in a reply. It is an array of bytes if it isn't UTF-8. `ReplyTypes` can narrow this. */
+export type TextOrBytes = ReplyTypes extends { text: string } ? string : string | number[];
+
 /** How to reach a cluster. */
 export interface KvsOptions {
   /** The HTTP addresses of the nodes, as URLs or `host:port`. Calls without a known owner use a random one, until it fails. */

@@ -2,7 +2,7 @@
 
 import { decodeName, parseJson } from "./encoding.js";
 import { KvsError } from "./error.js";
-import type { Schemas } from "./types.js";
+import type { Numeric, Schemas } from "./types.js";
 
 type Text = Schemas["TextOrBytes"];
 
@@ -13,9 +13,9 @@ export function decodeText(value: Text | null): string | undefined {
 }
 
 /** Decodes the value of a counter, which is 0 for a missing key. */
-export function decodeCounter(name: string, text: string = "0"): number | bigint {
+export function decodeCounter(name: string, text: string = "0"): Numeric {
   if (!/^(0|-?[1-9]\d{0,18})$/.test(text)) throw new KvsError("invalid", `${JSON.stringify(name)} holds no integer`);
-  return parseJson(text) as number | bigint;
+  return parseJson(text) as Numeric;
 }
 
 export function decodeHash(value: Record<string, Text> | null): [field: string, value: string][] {
@@ -35,7 +35,7 @@ export function decodeMember(value: unknown): boolean {
   return value === true;
 }
 
-export function decodeScore(value: (number | bigint)[] | null): (number | bigint)[] | undefined {
+export function decodeScore(value: Numeric[] | null): Numeric[] | undefined {
   if (value === null) return undefined;
   expect("board", Array.isArray(value));
   return value;

@@ -1,6 +1,6 @@
 // What must compile, and what must not. Nothing here runs.
 
-import { type Kvs, tx } from "kvs-client";
+import { type BoardEntry, type Kvs, type Schemas, tx } from "kvs-client";
 
 export async function replies(kvs: Kvs): Promise<void> {
   for (const { board, status } of (await kvs.boards().submitMany("add", [])).boards) {
@@ -29,4 +29,17 @@ export async function transactions(kvs: Kvs): Promise<[boolean, number | undefin
   // @ts-expect-error: the record may be absent
   car.wins;
   return [isNew, car?.wins, version];
+}
+
+/** Without a declaration of `ReplyTypes`, replies have the types of 0.1.2. */
+export async function bigintsAndBytes(kvs: Kvs, sent: Schemas["SubmitResult"], score: bigint[]): Promise<unknown[]> {
+  const balance = await kvs.counter("coins").get();
+  // @ts-expect-error: it may be a bigint
+  balance - 5;
+  const results = await kvs.board("cup").submitAll("best", []);
+  results.push(sent);
+  const received: Schemas["SubmitResult"][] = results;
+  const entry: BoardEntry = { member: "ann", rank: 1, list_rank: 1, top_percent: 1, score, data: [255] };
+  const data = (await kvs.board("cup").get("ann"))?.data;
+  return [received, entry, balance === 5n, typeof data === "string" ? data : data?.map((byte) => byte + 1)];
 }
