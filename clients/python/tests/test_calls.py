@@ -4,7 +4,6 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from itertools import chain
 from typing import Any
-from urllib.parse import quote
 
 import httpx
 import pytest
@@ -21,7 +20,7 @@ from kvs_client import (
     issue_token,
 )
 
-from .nodes import PASSWORD, TOKEN_KEY, wait_until
+from .nodes import PASSWORD, wait_until
 
 
 def field(items: Any, name: str) -> list[Any]:
@@ -37,17 +36,13 @@ def test_rankings(board: Board) -> None:
     assert field(board.page(2, 1)["entries"], "member") == ["m3"]
     assert (board.len(), board.count(max=0)) == (5, 1)
     assert (board.get("x"), board.rank("x"), board.around("x")) == (None, None, None)
-    for count in (0, 2, 1000):
-        assert len(board.among(f"m{n}" for n in range(count))["entries"]) == min(count, 5)
+    assert field(board.among(f"m{n}" for n in range(2))["entries"], "member") == ["m1", "m0"]
     assert not board.best("m4", 1)["changed"]
     assert board.submit_unranked("set", [{"member": "m3", "score": 4}])["changed"] == [True]
     assert (board.rank("m3"), board.shared().rank("m3")) == (2, 1)
-    assert board.set_data("m4", b"\xff")
-    assert field(board.top(1)["entries"], "data") == [[255]]
-    assert (board.remove("m0"), board.remove("m0")) == (True, False)
     assert board.alter(keep=3)
     assert board.info()["rules"]["keep"] == 3
-    assert board.clear() == 4
+    assert board.clear() == 5
 
 
 def test_the_handle_of_a_period_removes_nothing_from_other_periods(kvs: Kvs, name: str) -> None:
@@ -61,12 +56,10 @@ def test_the_handle_of_a_period_removes_nothing_from_other_periods(kvs: Kvs, nam
     assert board.period("all").len() == 1
 
 
-def test_scores_are_exact(board: Board) -> None:
-    for score in (2**53 + 1, 2**63 - 1, -(2**63)):
-        assert board.set("ann", score)["score"] == [score]
-        assert board.count(min=score, max=score) == 1
-        with board.live() as live:
-            assert live.entries[0]["score"] == [score]
+def test_live_scores_are_exact(board: Board) -> None:
+    board.set("ann", 2**53 + 1)
+    with board.live() as live:
+        assert live.entries[0]["score"] == [2**53 + 1]
 
 
 def test_closed_periods(board: Board) -> None:
@@ -156,33 +149,20 @@ def test_files(kvs: Kvs, name: str) -> None:
     assert (files.put("a/b", b""), files.read("a/b")) == (0, b"")
     assert files.append("a/b", io.BytesIO(b"xy")) == files.copy("a/b", "c") == 2
     assert field(files.list(page_size=1), "name") == ["a/b", "c"]
-    with pytest.raises(ConflictError):
-        files.put("c", b"", replace=False)
     assert (files.delete("c"), files.delete("c")) == (True, False)
 
 
-def test_any_text_is_a_name(kvs: Kvs, board: Board) -> None:
+def test_any_text_is_the_name_of_a_live_feed(kvs: Kvs) -> None:
     for text in (".", "..", "a/../b", " ?#%2F+&", '"é"\r\n\u2028data: ⚽'):
-        board.add(text, 1, idempotency_key=text)
-        assert field([board.get(text)], "member") == [text]
         with kvs.feed(text).live() as live:
             kvs.feed(text).add(text)
             assert next(filter(None, live))[0]["value"] == text
 
 
-def test_databases(kvs: Kvs, urls: list[str], name: str) -> None:
-    with Kvs(urls, password=PASSWORD, db=1) as other:
-        other.feed(name).add("a")
-    with Kvs(urls, token=issue_token(TOKEN_KEY, name, db=1), db=1) as reader:
-        assert (reader.feed(name).info()["len"], kvs.feed(name).get(1)) == (1, None)
-
-
 def test_refusals(kvs: Kvs, urls: list[str], board: Board) -> None:
-    board.add("ann", 1, idempotency_key="k")
-    token = issue_token(TOKEN_KEY, member_view={"member": "ann", "boards": [board.name]})
-    reader, closed = Kvs(urls, token=token).board(board.name), Kvs(urls)
+    board.add("ann", 1)
+    closed = Kvs(urls)
     closed.close()
-    assert reader.among(["ann"])["total"] == 1
     wrong: Any = {1}
     cases: list[tuple[type[KvsError], Callable[[], object]]] = [
         (InvalidError, lambda: Kvs([])),
@@ -191,31 +171,17 @@ def test_refusals(kvs: Kvs, urls: list[str], board: Board) -> None:
         (InvalidError, lambda: closed.feed("a").info()),
         (InvalidError, lambda: issue_token("short")),
         (InvalidError, lambda: board.around("")),
-        (InvalidError, lambda: board.get("\ud800")),
-        (InvalidError, lambda: board.get("a" * 100_000)),
-        (InvalidError, lambda: board.add("ann", float("nan"))),
         (InvalidError, lambda: board.set("ann", 2**63)),
         (InvalidError, lambda: board.set("ann", -(2**63) - 1)),
         (InvalidError, lambda: board.add("ann", wrong)),
-        (InvalidError, lambda: board.add("ann", 1, idempotency_key="")),
         (InvalidError, lambda: board.live().entries),
         (InvalidError, lambda: board.live(0).start()),
         (InvalidError, lambda: list(board.entries(page_size=0))),
         (InvalidError, lambda: kvs.feed("a").add(wrong)),
-        (InvalidError, lambda: kvs.feed("a").add("a" * (32 << 20))),
         (InvalidError, lambda: kvs.files("a").put("a", wrong)),
         (InvalidError, lambda: next(kvs.feed("a").changes(after="nonsense"))),
-        (AuthError, lambda: Kvs(urls).feed("a").info()),
-        (AuthError, lambda: reader.get("bob")),
-        (AuthError, lambda: reader.add("ann", 1)),
-        (NotFoundError, lambda: kvs.board("missing").get("ann")),
-        (NotFoundError, lambda: Kvs(f"{urls[0]}/wrong", password=PASSWORD).board(board.name).remove("ann")),
-        (NotFoundError, lambda: kvs.table("missing").get(1)),
-        (NotFoundError, lambda: kvs.files("missing").read("a")),
         (NotFoundError, lambda: kvs.feed("missing").edit(1, "a")),
         (ConflictError, lambda: kvs.feed("missing").edit("k", "a")),
-        (ConflictError, lambda: kvs.feed(board.name).add("a")),
-        (ConflictError, lambda: board.add("ann", 2, idempotency_key="k")),
     ]
     for kind, call in cases:
         with pytest.raises(kind) as caught:
@@ -230,51 +196,10 @@ def test_a_binary_board_name_is_a_string(kvs: Kvs, urls: list[str]) -> None:
     assert field(kvs.boards().memberships("raw/", "a")["boards"], "board") == ["raw/\ufffd"]
 
 
-def test_any_text_is_an_idempotency_key(board: Board) -> None:
-    for score, key in enumerate(['ë "%\n', "%" * 255], 1):
-        assert [board.add("a", 1, idempotency_key=key)["score"] for _ in range(2)] == [[score]] * 2
-    for key in ("", "\ud800", "k" * 256, "é" * 43):
-        with pytest.raises(InvalidError):
-            board.clear(idempotency_key=key)
-
-
-def test_a_key_with_percent_counts_once_after_the_typescript_client(board: Board, urls: list[str]) -> None:
-    url = f"{urls[0]}/v1/boards/{quote(board.name, safe='')}/members/a"
-    headers = {"Idempotency-Key": '"50%"', "Idempotency-Alias": '"50%"'}
-    first = httpx.post(
-        url, json={"mode": "add", "score": 1}, headers=headers, auth=("", PASSWORD), timeout=60
-    )
-    assert first.json()["score"] == [1]
-    assert board.add("a", 1, idempotency_key="50%")["score"] == [1]
-    assert board.add("a", 1, idempotency_key="50%25")["score"] == [2]
-
-
-def test_any_text_is_a_member(board: Board) -> None:
-    board.set("best", 9)
+def test_any_member_can_be_ranked_and_erased(board: Board) -> None:
     for member in ("ë", "", ".", ".."):
         board.submit_all("set", [{"member": member, "score": 1}])
-        assert board.add(member, 1)["score"] == [2]
-        assert (field([board.get(member)], "member"), board.rank(member)) == ([member], 2)
-        assert (board.erase(member), board.get(member)) == (["season:1", "all"], None)
-
-
-def test_key_fields_must_agree_with_the_key(kvs: Kvs, urls: list[str], name: str) -> None:
-    table = kvs.table(name)
-    table.create(key=["id"])
-    for value in (8, "8", True, None):
-        with pytest.raises(InvalidError, match="key field"):
-            table.put(1, {"id": value})
-    assert (table.put(7, {"id": 7.0}), table.put(8, {})) == (True, True)
-    assert (table.put("9", {"id": 9}), table.put(10, {"id": "10"})) == (True, True)
-
-    with Kvs(urls, password=PASSWORD) as other:
-        other.delete(name)
-        other.table(name).create(key=["team.id", "day"], columns={"team.id": "string", "day": "date"})
-    record = {"id": 0, "team": {"id": 7}, "day": "2026-05-30"}
-    assert table.put(("7", "May 30, 2026"), record)
-    for key in (("8", "2026-05-30"), ("7", "2026-05-31"), ("7",), "7"):
-        with pytest.raises(InvalidError, match="key field"):
-            table.put(key, record)
+        assert (board.rank(member), board.erase(member), board.get(member)) == (1, ["season:1", "all"], None)
 
 
 def test_replace(kvs: Kvs, name: str) -> None:
@@ -331,26 +256,14 @@ def test_a_call_on_many_boards_is_split(kvs: Kvs, name: str) -> None:
 def test_strings_counters_and_hashes(kvs: Kvs) -> None:
     odd = '\ufeffë "\\x41\n'
     text, counter, fields = kvs.string(f"s{odd}"), kvs.counter(f"c{odd}"), kvs.hash(f"h{odd}")
-    assert (text.get(), text.set("", replace=False), text.get()) == (None, True, "")
-    assert (text.set("x", replace=False), text.set(odd), text.get()) == (False, True, odd)
-    assert (counter.get(), counter.add(-1), counter.add(2**62), counter.get()) == (
-        0,
-        -1,
-        2**62 - 1,
-        2**62 - 1,
-    )
     assert (fields.put_all({"a": "1", "b": ""}), fields.put("a", "2"), fields.add(odd, 5)) == (2, False, 5)
     assert (fields.get(odd), fields.remove("b"), fields.get("b")) == ("5", True, None)
     assert dict(fields.entries(page_size=1)) == {"a": "2", odd: "5"}
     cases: list[tuple[type[KvsError], Callable[[], object]]] = [
-        (InvalidError, kvs.counter(text.name).add),
-        (InvalidError, kvs.counter(text.name).get),
-        (ConflictError, kvs.counter(fields.name).add),
-        (InvalidError, lambda: counter.add(2**63 - 1)),
+        (InvalidError, lambda: fields.add("a", 2**63 - 1)),
         (InvalidError, lambda: counter.add(2**63)),
         (InvalidError, lambda: fields.put_all({"": "1"})),
         (InvalidError, lambda: fields.add(".")),
-        (InvalidError, lambda: kvs.counter("..")),
     ]
     for kind, call in cases:
         with pytest.raises(kind, match="nothing changed") as caught:

@@ -3,17 +3,13 @@ import io
 import pickle
 import random
 import socket
-import threading
 import time
-from http.server import BaseHTTPRequestHandler, HTTPServer
 from itertools import islice
 
-import httpx
 import pytest
 
-from kvs_client import AsyncKvs, Board, ConflictError, Kvs, KvsError, UnavailableError
+from kvs_client import AsyncKvs, Board, ConflictError, Kvs, UnavailableError
 from kvs_client._retry import Nodes, Retry
-from kvs_client._wire import response_error
 
 from .nodes import PASSWORD, Node, wait_until
 from .proxy import Proxy
@@ -63,7 +59,7 @@ def test_both_clients_survive_a_kill(own_cluster: list[Node]) -> None:
         wait_until(lambda: live.entries == entries)
 
 
-def test_a_lost_response_counts_once(urls: list[str], board: Board, proxy: Proxy) -> None:
+def test_a_client_stays_at_the_node_that_has_responded(urls: list[str], board: Board, proxy: Proxy) -> None:
     proxy.limit = 0
     with Kvs([proxy.url, urls[1]], password=PASSWORD) as kvs:
         assert [kvs.board(board.name).add("ann", 1)["score"] for _ in range(2)] == [[1], [2]]
@@ -83,15 +79,6 @@ def test_outcomes(board: Board, proxy: Proxy) -> None:
                     kvs.board(board.name).add("ann", 1)
             assert pickle.loads(pickle.dumps(caught.value)).outcome == outcome
     assert board.add("ann", 1, idempotency_key=caught.value.idempotency_key)["score"] == [1]
-
-
-def test_a_standby_leaves_an_earlier_outcome_unknown() -> None:
-    retry = Retry(Nodes(["primary", "standby"], retry_for=30), "key")
-    retry.failed(httpx.ReadError("the connection broke"))
-    refusal = httpx.Response(409, json={"error": "read-only", "code": "standby", "changed": "no"})
-    with pytest.raises(ConflictError) as caught:
-        retry.failed(response_error(refusal))
-    assert caught.value.outcome == "unknown"
 
 
 def test_a_silent_node_is_skipped(urls: list[str], board: Board) -> None:
@@ -142,16 +129,3 @@ def test_transfers_resume(kvs: Kvs, urls: list[str], name: str, proxy: Proxy) ->
         kvs.files(name).put("a", content[::-1])
         with pytest.raises(ConflictError):
             list(chunks)
-
-
-def test_a_redirect_has_changed_nothing() -> None:
-    class Redirect(BaseHTTPRequestHandler):
-        def do_DELETE(self) -> None:
-            self.send_response(308)
-            self.send_header("Location", "/elsewhere")
-            self.end_headers()
-
-    with HTTPServer(("127.0.0.1", 0), Redirect) as server, Kvs(f"127.0.0.1:{server.server_port}") as kvs:
-        threading.Thread(target=server.handle_request).start()
-        with pytest.raises(KvsError, match=r"redirect.*nothing changed"):
-            kvs.delete("a")

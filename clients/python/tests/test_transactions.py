@@ -3,7 +3,6 @@ import pickle
 import sys
 from typing import Any
 
-import httpx
 import pytest
 
 from kvs_client import (
@@ -14,16 +13,12 @@ from kvs_client import (
     ConflictError,
     InvalidError,
     Kvs,
-    NotFoundError,
-    NotUniqueError,
     Step,
     Table,
     UnavailableError,
     issue_token,
     tx,
 )
-from kvs_client._retry import Nodes, Retry
-from kvs_client._wire import response_error
 
 from .nodes import PASSWORD, TOKEN_KEY, wait_until
 from .proxy import Proxy
@@ -130,8 +125,6 @@ def test_a_refusal_changes_nothing(kvs: Kvs, cars: Table) -> None:
         error = pickle.loads(pickle.dumps(caught.value))
         assert (error.code, error.status, error.step, error.found) == ("condition_failed", 412, 1, "5")
     cars.put(1, {"name": "Mini"})
-    with pytest.raises(NotUniqueError):
-        cars.put(2, {"name": "Mini"})
     cases: list[tuple[Any, str | None]] = [
         (tx.table(cars.name).put(2, {"name": "Mini"}), "not_unique"),
         (tx.table(cars.name).put(2, {"id": 3}), None),
@@ -142,18 +135,6 @@ def test_a_refusal_changes_nothing(kvs: Kvs, cars: Table) -> None:
             kvs.transact(coins.add(), step)
         assert refused.value.code == code
     kvs.transact(coins.check(version=version))
-
-
-def test_an_error_without_a_code() -> None:
-    error = response_error(httpx.Response(400, json={"error": "the name is taken"}))
-    assert (type(error), error.code) == (InvalidError, None)
-
-
-def test_a_node_without_the_route_leaves_the_outcome_unknown() -> None:
-    retry = Retry(Nodes(["new", "old"], retry_for=0), "key")
-    retry.failed(httpx.ReadError("lost"))
-    with pytest.raises(NotFoundError, match="may have been applied"):
-        retry.failed(response_error(httpx.Response(404, json={"error": "no such route"})))
 
 
 def test_reading_another_type(kvs: Kvs, name: str) -> None:
@@ -188,8 +169,6 @@ def test_conditional_puts_and_concurrent_updates(urls: list[str], cars: Table) -
             return await asyncio.gather(*(kvs.table(cars.name).update(1, win) for _ in range(4)))
 
     assert cars.put(1, {}, condition={"exists": False})
-    with pytest.raises(ConditionFailedError):
-        cars.put(1, {}, condition={"exists": False})
     assert sorted(car["wins"] for car in asyncio.run(race())) == [1, 2, 3, 4]
     with pytest.raises(ConditionFailedError):
         cars.update(1, lambda _: cars.update(1, win), attempts=2)

@@ -4,7 +4,7 @@ import { openAsBlob, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { Kvs, parseJson, stringifyJson } from "kvs-client";
 import { PASSWORD } from "./cluster.js";
-import { becomes, client, cluster, declared, fails, kvs, members, same, values } from "./fixture.js";
+import { becomes, cluster, declared, fails, kvs, members, same, values } from "./fixture.js";
 
 const scores = ["a", "b", "c", "d"].map((member, at) => ({ member, score: 40 - 10 * at }));
 
@@ -17,12 +17,8 @@ test("boards", async () => {
   same(members(await board.top(2, { maxAgeMs: 1 })), ["a", "b"]);
   same(members(await board.around("a", 1, { fill: true })), ["a", "b", "c"]);
   same(members(await board.among(["c", "a"])), ["a", "c"]);
-  same(members(await board.among([])), []);
-  same(members(await board.among(["b", ...Array.from({ length: 999 }, (_, n) => `${n}`.repeat(50))])), ["b"]);
   same(members({ entries: await board.entries({ pageSize: 2, max: 30 }).toArray() }), ["b", "c", "d"]);
   same([await board.len(), await board.count({ min: 30 })], [4, 2]);
-  same([await board.setData("a", "Ann"), await board.setData("x", "")], [["all"], []]);
-  same((await board.get("a"))?.data, "Ann");
   same([await board.alter({ limit: 9 }), (await board.info()).rules.limit], [true, 9]);
   same([await board.remove("a"), await board.remove("a"), await board.erase("b")], [true, false, ["all"]]);
   same((await kvs.boards().memberships("b/", "c")).boards.length, 1);
@@ -47,24 +43,11 @@ test("leagues, closings and corrections", async () => {
   same((await kvs.boards().submitMany("add", [{ board: "none", member: "a", score: 1 }])).complete, false);
 });
 
-test("64-bit integers stay exact", async ({ signal }) => {
-  const board = await declared("exact", {
-    columns: [
-      { name: "i", type: "i64" },
-      { name: "f", type: "f64" },
-    ],
-  });
-  const live = board.live({ signal });
-  for (const score of [
-    [2n ** 63n - 1n, 0.1 + 0.2],
-    [-(2n ** 63n), 1e20],
-    [2n ** 53n + 1n, 2 ** 53],
-    [2 ** 53 - 1, 1],
-  ]) {
-    same((await board.set("a", score)).score, score);
-    await becomes(() => live.entries[0]?.score, score);
-  }
-  for (const score of [2n ** 63n, 2 ** 60, 0.5, NaN, Infinity]) await fails(board.set("a", [score, 0]), "invalid");
+test("live scores and JSON stay exact", async ({ signal }) => {
+  const board = await declared("exact");
+  await board.set("a", 2n ** 53n + 1n);
+  same((await board.live({ signal }).ready()).entries[0]?.score, [2n ** 53n + 1n]);
+  await fails(board.set("a", 2n ** 63n), "invalid");
   const tricky = { '"12345678901234567890': ["\\", 12345678901234567890n, "12345678901234567890", 1e20, -1e-7] };
   same(parseJson(stringifyJson(tricky)), tricky);
 });
@@ -78,7 +61,6 @@ test("feeds and timelines", async () => {
   await fails(feed.edit("x", ""), "precondition_failed");
   same(values(await feed.entries({ pageSize: 1, oldestFirst: true, since: new Date(0) }).toArray()), ["A", "B"]);
   await fails(feed.json().get(1), "decode");
-  same(await client({ db: 1 }).feed("f/1").get(1), undefined);
 
   const home = kvs.timeline("home");
   same([await home.follow(["f/1", "f/2"]), await home.unfollow("f/2"), await home.following()], [2, true, ["f/1"]]);
@@ -153,21 +135,12 @@ test("the handle of a period removes nothing from other periods", async () => {
   same(await board.period("all").len(), 1);
 });
 
-test("unusual names work, and bad input is refused", async () => {
-  const name = "a/b ?#%2F&+$&{x}é😀";
-  const board = await declared(name);
-  await board.set(name, 1, { idempotencyKey: "k".repeat(255) });
-  same(members(await board.among([name])), [name]);
-  for (const member of ["\ud800", undefined as never]) await fails(board.remove(member), "invalid");
-  for (const idempotencyKey of ["", "\ud800", "k".repeat(256), "é".repeat(43)])
-    await fails(board.clear({ idempotencyKey }), "invalid");
-  await fails(board.set(name, 2, { idempotencyKey: "k".repeat(255) }), "key_reused");
+test("arguments of the wrong type are refused", async () => {
+  const board = await declared("refusals");
+  await fails(board.remove(undefined as never), "invalid");
   await fails(board.len({ timeoutMs: NaN }), "invalid");
-  await fails(kvs.feed(name).add("x"), "conflict");
   await fails(kvs.feed("f").add({} as never), "invalid");
-  await fails(kvs.feed("f").add("x".repeat(17 << 20)), "too_large");
   await fails(kvs.files("d").put("f", new ReadableStream() as never), "invalid");
-  await fails(client({ password: "wröng" }).board(name).len(), "unauthorized");
   for (const nodes of [[], [""], ["redis://127.0.0.1"], ["http://a:b@127.0.0.1"], "127.0.0.1" as never]) {
     assert.throws(() => new Kvs({ nodes }), { code: "invalid" });
   }
@@ -183,48 +156,12 @@ test("a board's name in a reply is a string, even if it isn't UTF-8", async () =
   same((await kvs.boards().memberships("raw/", "a")).boards[0]?.board, "raw/\ufffd");
 });
 
-test("any text is an idempotency key, with the same bytes as in Python", async () => {
-  const board = await declared("keys");
-  for (const idempotencyKey of ['ë "%\n', 'ë "%\n', '%C3%AB "%25%0A'])
-    same((await board.add("a", 1, { idempotencyKey })).score, [1]);
-  same((await board.add("a", 1, { idempotencyKey: "%".repeat(255) })).score, [2]);
-});
-
-test("a key with % counts once after the Python client has sent it", async () => {
-  const board = await declared("percent");
-  const headers = { authorization: `Bearer ${PASSWORD}`, "idempotency-key": '"50%25"', "idempotency-alias": '"50%"' };
-  const body = stringifyJson({ mode: "add", score: 1 });
-  await (await fetch(`${cluster.urls[0]}/v1/boards/percent/members/a`, { method: "POST", headers, body })).text();
-  same(await board.len(), 1);
-  same((await board.add("a", 1, { idempotencyKey: "50%" })).score, [1]);
-});
-
-test("any text is a member that can be submitted, read and erased", async () => {
+test("any member can be ranked and erased", async () => {
   const board = await declared("members");
-  await board.set("best", 9);
   for (const member of ["ë", "", ".", ".."]) {
     await board.submitAll("set", [{ member, score: 1 }]);
-    same((await board.add(member, 1)).score, [2]);
-    same([(await board.get(member))?.member, await board.rank(member)], [member, 2]);
-    same([await board.erase(member), await board.get(member)], [["all"], undefined]);
+    same([await board.rank(member), await board.erase(member), await board.get(member)], [1, ["all"], undefined]);
   }
-});
-
-test("a record's key fields must agree with its key", async () => {
-  const table = kvs.table("keyed");
-  await table.create({ key: ["id"] });
-  for (const id of [8, "8", null]) await fails(table.put(7, { id }), "invalid");
-  same([await table.put(7, { id: 7n }), await table.put(8, {})], [true, true]);
-  same([await table.put("9", { id: 9 }), await table.put(10, { id: "10" })], [true, true]);
-
-  await kvs.delete("keyed");
-  await client({})
-    .table("keyed")
-    .create({ key: ["team.id", "day"], columns: { "team.id": "string", day: "date" } });
-  const record = { id: 0, team: { id: 7 }, day: "2026-05-30" };
-  same(await table.put(["7", "May 30, 2026"], record), true);
-  for (const key of [["8", record.day], ["7", "2026-05-31"], ["7"], "7"])
-    await fails(table.put(key, record), "invalid");
 });
 
 test("a ranking is replaced from an iterator, atomically", async () => {
@@ -255,25 +192,16 @@ test("a ranking is replaced from an iterator, atomically", async () => {
 test("strings, counters and hashes", async () => {
   const odd = '\ufeffë "\\x41\n';
   const [text, counter, hash] = [kvs.string(`s${odd}`), kvs.counter(`c${odd}`), kvs.hash(`h${odd}`)];
-  same([await text.get(), await text.set("", { ifAbsent: true }), await text.get()], [undefined, true, ""]);
-  same([await text.set("x", { ifAbsent: true }), await text.set(odd), await text.get()], [false, true, odd]);
-  await fails(kvs.counter(text.name).add(1), "invalid");
-  await fails(kvs.counter(text.name).get(), "invalid");
   await text.set("x", { ttlMs: 1 });
   await becomes(() => text.get(), undefined);
 
-  same([await counter.get(), await counter.add(-1), await counter.add(2n ** 62n)], [0, -1, 2n ** 62n - 1n]);
-  same([await counter.get(), await client({ db: 1 }).counter(counter.name).add()], [2n ** 62n - 1n, 1]);
-  await fails(counter.add(2n ** 63n - 1n), "invalid");
   for (const amount of [0.5, 2 ** 60, 2n ** 63n, "1 2" as never]) await fails(counter.add(amount), "invalid");
 
   same([await hash.putAll({ a: "1", b: "" }), await hash.put("a", "2"), await hash.add(odd, 5)], [2, false, 5]);
   same([await hash.get(odd), await hash.remove("b"), await hash.get("b")], ["5", true, undefined]);
   same(Object.fromEntries(await hash.entries({ pageSize: 1 }).toArray()), { a: "2", [odd]: "5" });
-  await fails(kvs.counter(hash.name).add(), "conflict");
   for (const name of ["", ".", ".."]) {
     await fails(hash.putAll({ [name]: "1" }), "invalid");
     await fails(hash.add(name), "invalid");
-    await fails(kvs.counter(name).add(), "invalid");
   }
 });

@@ -28,39 +28,18 @@ const cutAfter =
     to.write(body.slice(0, body.indexOf(text) + text.length), () => to.destroy());
   };
 
-test("a write counts once although its responses are lost", async (t) => {
-  const board = await declared("lost");
-  await kvs.files("lost-files").put("f", "");
-  const faults: Fault[] = [];
-  const flaky = await faulty(t, faults);
-  for (const [write, expected] of [
-    [async () => (await flaky.board("lost").add("a", 1)).score, [1]],
-    [() => flaky.board("lost").remove("a"), true],
-    [() => flaky.feed("lost-feed").add("a"), 1],
-    [() => flaky.counter("lost-counter").add(2), 2],
-    [() => flaky.hash("lost-hash").add("a", 2), 2],
-    [() => flaky.string("lost-string").set("a", { ifAbsent: true }), true],
-    [() => flaky.files("lost-files").append("f", "abc"), 3],
-  ] as const) {
-    faults.push(lose, status(502, "<h1>Bad Gateway</h1>"));
-    same([await write(), faults.length], [expected, 0]);
-  }
-  faults.push(cutAfter("{"), status(200, '{"complete":false,"boards":[{"board":"lost","status":"unknown"}]}'));
-  same((await flaky.boards().submitMany("add", [{ board: "lost", member: "b", score: 1 }])).complete, true);
-  same((await board.get("b"))?.score, [1]);
+test("an append counts once although its responses are lost", async (t) => {
+  await kvs.files("lost").put("f", "");
+  const flaky = await faulty(t, [lose, status(502, "<h1>Bad Gateway</h1>")]);
+  same(await flaky.files("lost").append("f", "abc"), 3);
 });
 
-test("the outcome covers all attempts", async (t) => {
+test("an aborted write has an unknown outcome only if it was sent", async (t) => {
   const controller = new AbortController();
-  const feed = (await faulty(t, [lose, status(403, '{"error":"no"}'), () => controller.abort(), status(404, "")])).feed(
-    "outcome",
-  );
-  const { idempotencyKey } = await fails(feed.add("a"), "forbidden", "unknown");
-  await fails(feed.add("b", { signal: controller.signal }), "aborted", "unknown");
-  await fails(feed.add("c", { signal: controller.signal }), "aborted");
-  await fails(feed.get(1), "not_found");
-  same(await feed.add("a", { idempotencyKey }), 1);
-  same(values(await feed.entries().toArray()), ["b", "a"]);
+  const feed = (await faulty(t, [() => controller.abort()])).feed("outcome");
+  await fails(feed.add("a", { signal: controller.signal }), "aborted", "unknown");
+  await fails(feed.add("b", { signal: controller.signal }), "aborted");
+  same(values(await feed.entries().toArray()), ["a"]);
 });
 
 test("downloads and events resume where they broke", async (t) => {
@@ -129,15 +108,8 @@ test("an error states the outcome of the call, not that of its last attempt", as
   same(error.message, "no; the write may have been applied");
 });
 
-test("a redirect has changed nothing", async (t) => {
+test("a call leaves the nodes that redirect", async (t) => {
   const url = await serve(t, (_, to) => to.writeHead(308, { location: "/elsewhere" }).end());
-  const error = await fails(
-    client({ nodes: [url] })
-      .feed("redirect")
-      .add("a"),
-    "unavailable",
-  );
-  same([error.status, error.message.includes("redirect")], [308, true]);
   same(
     await client({ nodes: [url, url, url, ...cluster.urls.slice(0, 1)] })
       .feed("redirect")

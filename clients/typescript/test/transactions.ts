@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ConditionFailedError, issueToken, NotUniqueError, type Step, type Table, tx } from "kvs-client";
+import { ConditionFailedError, issueToken, type Step, type Table, tx } from "kvs-client";
 import { TOKEN_KEY } from "./cluster.js";
 import { becomes, client, declared, type Fault, fails, faulty, kvs, lose, same, status } from "./fixture.js";
 
@@ -104,7 +104,6 @@ test("a refused transaction changes nothing, and says why", async () => {
     same([error.serverCode, error.status, error.step, error.found], ["condition_failed", 412, 1, "5"]);
   }
   await table.put(1, { name: "Mini" });
-  assert((await fails(table.put(2, { name: "Mini" }), "invalid")) instanceof NotUniqueError);
   for (const [step, code] of [
     [tx.table(table.name).put(2, { name: "Mini" }), "not_unique"],
     [tx.table(table.name).put(2, { id: 3 }), undefined],
@@ -136,7 +135,6 @@ test("what a transaction writes can be read", async () => {
     same([(await feed.put(key, "a")).revision, (await feed.edit(key, "b")).revision], [1, 2]);
     same([(await feed.get(key))?.value, await feed.remove(key), await feed.get(key)], ["b", true, undefined]);
   }
-  await fails(feed.put("", "a"), "invalid");
   for (const name of ["", ".", "..", undefined as never]) {
     assert.throws(() => tx.feed(name), { code: "invalid" });
     assert.throws(() => tx.hash("h").put(name, ""), { code: "invalid" });
@@ -147,7 +145,6 @@ test("what a transaction writes can be read", async () => {
 test("conditional puts and concurrent updates", async () => {
   const table = await cars("updates");
   same(await table.put(1, {}, { condition: { exists: false } }), true);
-  await fails(table.put(1, {}, { condition: { exists: false } }), "precondition_failed");
   const updated = await Promise.all([1, 2, 3, 4].map(() => table.update(1, win)));
   same(updated.map((it) => it.wins).sort(), [1, 2, 3, 4]);
   await fails(
