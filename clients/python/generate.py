@@ -54,6 +54,10 @@ def types() -> dict[Path, str]:
     with tempfile.TemporaryDirectory() as directory, Node(Path(directory)) as node:
         document = httpx.get(f"{node.url}/v1/openapi.json", trust_env=False, timeout=60).json()
     schemas = document["components"]["schemas"]
+    # The document spells a union with an array as a condition, which suits Go and Java.
+    for schema in schemas.values():
+        if schema.pop("if", None):
+            schema["anyOf"] = [*schema.pop("else")["anyOf"], schema.pop("then")]
     # The client never asks for quoted scores, because Python reads JSON integers exactly.
     schemas["ScoreColumn"] = {"oneOf": [{"type": "integer"}, {"type": "number"}]}
     # The client decodes the names of boards, and the document lists the statuses only in prose.

@@ -14,9 +14,17 @@ interface Operation {
   responses: Record<string, Body>;
   security?: object[];
 }
+interface Schema {
+  description?: string;
+  properties?: Record<string, object>;
+  maxProperties?: number;
+  dependentSchemas?: Record<string, object>;
+  then?: object;
+  else?: object;
+}
 interface Document {
   paths: Record<string, Record<string, Operation>>;
-  components: { schemas: Record<string, object> };
+  components: { schemas: Record<string, Schema> };
 }
 
 const cluster = await Cluster.start(1);
@@ -52,6 +60,17 @@ for (const [path, methods] of Object.entries(document.paths)) {
     };
     routes.push(`    ${operationId}: ${JSON.stringify(route)},\n`);
   }
+}
+
+// The document spells three kinds of unions in ways that suit Go and Java.
+function variants({ properties = {}, maxProperties, dependentSchemas, ...branches }: Schema): object[] | undefined {
+  if (maxProperties === 1) return Object.entries(properties).map(([name, field]) => object({ [name]: field }));
+  if (branches.then && branches.else) return [branches.else, branches.then];
+  return dependentSchemas && Object.values(dependentSchemas);
+}
+for (const [name, schema] of Object.entries(document.components.schemas)) {
+  const oneOf = variants(schema);
+  if (oneOf) document.components.schemas[name] = { description: schema.description, oneOf } as Schema;
 }
 
 // The client decodes the names of boards, and the document lists the statuses only in prose.

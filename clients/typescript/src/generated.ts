@@ -58,6 +58,8 @@ export interface components {
         Altered: {
             altered: boolean;
         };
+        /** @description Any JSON value. */
+        AnyValue: unknown;
         /** @description A column of a board. */
         BoardColumn: {
             name: string;
@@ -252,7 +254,7 @@ export interface components {
             column?: string | null;
             entry?: string | null;
             /** @description The value that the target must have. */
-            equals?: unknown;
+            equals?: components["schemas"]["ExpectedValue"];
             /** @description Whether the target must exist or be absent. */
             exists?: boolean | null;
             field?: string | null;
@@ -365,9 +367,14 @@ export interface components {
             found?: unknown;
             /** @description Whether the same request may succeed later. */
             retry?: boolean;
-            /** @description The index of the transaction's step that has failed, starting at 0. */
+            /**
+             * Format: int64
+             * @description The index of the transaction's step that has failed, starting at 0.
+             */
             step?: number;
         };
+        /** @description A string, or any other JSON value. */
+        ExpectedValue: string | components["schemas"]["AnyValue"];
         /** @description A key of any type, and its TTL. */
         ExpireStep: {
             key: string;
@@ -1238,7 +1245,7 @@ export interface components {
             count: number;
         };
         /** @description The result of a step. */
-        StepResult: components["schemas"]["StepValue"] | components["schemas"]["StepCount"] | components["schemas"]["StepSum"] | components["schemas"]["WrittenEntry"] | components["schemas"]["SubmitResult"];
+        StepResult: components["schemas"]["SubmitResult"] | components["schemas"]["StepCount"] | components["schemas"]["WrittenEntry"] | components["schemas"]["StepSum"] | components["schemas"]["StepValue"];
         /** @description The result of `increment`. */
         StepSum: {
             sum: number;
@@ -1410,11 +1417,35 @@ export interface components {
         };
         /** @description A step: an object with one field, which names the operation. */
         TransactionStep: {
+            /** @description Adds a member to a set. The count is 1 if it is new. */
+            add_member: components["schemas"]["MemberStep"];
+        } | {
             /** @description Fails the transaction with status 412 unless a condition holds. The result is null. */
             check: components["schemas"]["CheckStep"];
         } | {
+            /** @description Deletes a whole key. The count is 1 if it existed. */
+            delete: components["schemas"]["KeyStep"];
+        } | {
+            /** @description Sets the TTL of a key. The count is 1 if the key exists. */
+            expire: components["schemas"]["ExpireStep"];
+        } | {
             /** @description Reads a value and its version. */
             get: components["schemas"]["StepTarget"];
+        } | {
+            /** @description Adds to an integer in a string, a hash or a record, and returns the sum. */
+            increment: components["schemas"]["IncrementStep"];
+        } | {
+            /** @description Appends an entry to a feed, or replaces the value of the entry with the given key. */
+            put_entry: components["schemas"]["PutEntryStep"];
+        } | {
+            /** @description Writes a record of a table. The count is 1 if its key is new. */
+            put_record: components["schemas"]["PutRecordStep"];
+        } | {
+            /** @description Removes a field, a set's member, a record or an entry. The count is 1 if it existed. */
+            remove: components["schemas"]["StepTarget"];
+        } | {
+            /** @description Removes a member from the open periods of a board. The count is 1 if it had a score. */
+            remove_score: components["schemas"]["MemberStep"];
         } | {
             /** @description Replaces a string and its TTL. The result is null. */
             set: components["schemas"]["SetStep"];
@@ -1422,32 +1453,8 @@ export interface components {
             /** @description Sets fields of a hash, and counts the new ones. */
             set_fields: components["schemas"]["SetFieldsStep"];
         } | {
-            /** @description Adds to an integer in a string, a hash or a record, and returns the sum. */
-            increment: components["schemas"]["IncrementStep"];
-        } | {
-            /** @description Adds a member to a set. The count is 1 if it is new. */
-            add_member: components["schemas"]["MemberStep"];
-        } | {
-            /** @description Writes a record of a table. The count is 1 if its key is new. */
-            put_record: components["schemas"]["PutRecordStep"];
-        } | {
-            /** @description Appends an entry to a feed, or replaces the value of the entry with the given key. */
-            put_entry: components["schemas"]["PutEntryStep"];
-        } | {
             /** @description Submits a score to a board. */
             submit: components["schemas"]["SubmitStep"];
-        } | {
-            /** @description Removes a member from the open periods of a board. The count is 1 if it had a score. */
-            remove_score: components["schemas"]["MemberStep"];
-        } | {
-            /** @description Removes a field, a set's member, a record or an entry. The count is 1 if it existed. */
-            remove: components["schemas"]["StepTarget"];
-        } | {
-            /** @description Deletes a whole key. The count is 1 if it existed. */
-            delete: components["schemas"]["KeyStep"];
-        } | {
-            /** @description Sets the TTL of a key. The count is 1 if the key exists. */
-            expire: components["schemas"]["ExpireStep"];
         };
         /** @description The result of setting a retention. */
         Trimmed: {

@@ -116,12 +116,12 @@ impl Parameter {
             Kind::Keyword(keywords) => json!({ "type": "string", "enum": keywords }),
             Kind::Flag => json!({ "type": "boolean" }),
             Kind::Integer { min, max: None } => {
-                json!({ "type": "integer", "format": "uint64", "minimum": min })
+                json!({ "type": "integer", "format": "int64", "minimum": min })
             }
             Kind::Integer { min, max: Some(max) } => {
-                json!({ "type": "integer", "format": "uint64", "minimum": min, "maximum": max })
+                json!({ "type": "integer", "format": "int64", "minimum": min, "maximum": max })
             }
-            Kind::Number => json!({ "type": "number" }),
+            Kind::Number => json!({ "type": "number", "format": "double" }),
         };
         match self.is_repeatable {
             true => {

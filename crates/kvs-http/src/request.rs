@@ -106,7 +106,7 @@ impl Segment for String {
 
 impl Segment for u64 {
     fn schema() -> Value {
-        json!({ "type": "integer", "format": "uint64", "minimum": 0 })
+        json!({ "type": "integer", "format": "int64", "minimum": 0 })
     }
 }
 

@@ -52,23 +52,42 @@ pub enum ScoreColumn {
     Text(String),
 }
 
+/// A client from OpenAPI Generator takes the first variant that parses, in the order of the types' names. So a type that
+/// doesn't round must sort before the float: `ExactNumber` before `float64` in Go, and `BigDecimal` before `Double` in Java.
 #[cfg(feature = "server")]
-impl utoipa::PartialSchema for ScoreColumn {
-    fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
-        // `oneOf` would reject an integer, because it is also a number.
-        utoipa::openapi::schema::AnyOfBuilder::new()
-            .item(i64::schema())
-            .item(f64::schema())
-            .item(String::schema())
-            .description(Some(
-                "A column of a score. Integers are exact. With `strings`, a response quotes it.",
-            ))
-            .into()
+mod score_schema {
+    use utoipa::openapi::schema::{AnyOfBuilder, ObjectBuilder, SchemaFormat, Type};
+    use utoipa::openapi::{Ref, RefOr, Schema};
+    use utoipa::{PartialSchema, ToSchema};
+
+    const EXACT: &str = "ExactNumber";
+
+    impl PartialSchema for super::ScoreColumn {
+        fn schema() -> RefOr<Schema> {
+            let format = SchemaFormat::Custom("number".to_owned());
+            let big_decimal = ObjectBuilder::new().schema_type(Type::String).format(Some(format));
+            // `oneOf` would reject an integer, because it is also a number.
+            AnyOfBuilder::new()
+                .item(Ref::from_schema_name(EXACT))
+                .item(f64::schema())
+                .item(big_decimal)
+                .description(Some(
+                    "A column of a score. Integers are exact. With `strings`, a response quotes it.",
+                ))
+                .into()
+        }
+    }
+
+    impl ToSchema for super::ScoreColumn {
+        fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
+            let exact = AnyOfBuilder::new()
+                .item(i64::schema())
+                .item(String::schema())
+                .description(Some("A 64-bit integer, or any number in quotes."));
+            schemas.push((EXACT.to_owned(), exact.into()));
+        }
     }
 }
-
-#[cfg(feature = "server")]
-impl utoipa::ToSchema for ScoreColumn {}
 
 fn number<S: Serializer>(number: &Number, serializer: S) -> Result<S::Ok, S::Error> {
     match number {

@@ -81,7 +81,7 @@ struct StreamConsumer {
 /// The body that adds an entry.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct NewStreamEntry {
+struct AddStreamEntry {
     /// Pairs of a field and its value.
     #[schema(value_type = Vec<Vec<String>>, min_items = 1)]
     fields: Vec<(String, String)>,
@@ -110,7 +110,7 @@ async fn add(
     WriteOptions(options): WriteOptions,
     Path(name): Path<String>,
     mut parameters: Parameters,
-    JsonBody(NewStreamEntry { fields }): JsonBody<NewStreamEntry>,
+    JsonBody(AddStreamEntry { fields }): JsonBody<AddStreamEntry>,
 ) -> ApiResult<Created<AddedStreamEntry>> {
     if fields.is_empty() {
         return Err(ApiError::bad_request("an entry needs at least one field"));

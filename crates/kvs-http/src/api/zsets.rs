@@ -40,7 +40,7 @@ enum ZsetScore {
 /// The body that sets a score.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct NewZsetScore {
+struct SetZsetScore {
     score: f64,
 }
 
@@ -71,7 +71,7 @@ async fn put(
     Store(kvs): Store,
     WriteOptions(options): WriteOptions,
     Path((zset, member)): Path<(String, String)>,
-    JsonBody(NewZsetScore { score }): JsonBody<NewZsetScore>,
+    JsonBody(SetZsetScore { score }): JsonBody<SetZsetScore>,
 ) -> ApiResult<Json<AddedOne>> {
     Ok(Json(AddedOne {
         added: kvs.zset::<Vec<u8>>(&*zset).with(options).add(member, score).await?,

@@ -1,6 +1,6 @@
 //! The OpenAPI document. [`api`](super::api) compares it with the response to each example.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::schema::{assert_documented, items, resolve, validate};
 use super::*;
@@ -20,20 +20,19 @@ fn walk(value: &Value, visit: &mut impl FnMut(&Value)) {
 fn names_are_unique_and_references_resolve() {
     let routes = routes();
     let document = document(&routes);
-    let mut ids = BTreeSet::new();
+    let (mut ids, mut schemas) = (BTreeSet::new(), BTreeMap::new());
     for route in &routes {
         let (id, operation) = (route.id, &route.operation);
         assert!(ids.insert(id), "two routes have the ID {id}");
         assert!(id.chars().all(|it| it.is_ascii_lowercase() || it == '_'), "{id}");
         assert_eq!(route.path.matches('{').count(), operation.path.len(), "{id}");
         for (name, schema) in &operation.schemas {
-            let published = &document["components"]["schemas"][name];
-            assert_eq!(json!(schema), *published, "two types have the name {name}");
+            let first = schemas.entry(name).or_insert(schema);
+            assert_eq!(json!(schema), json!(first), "two types have the name {name}");
         }
     }
     walk(&document, &mut |object| {
         assert!(resolve(&document, object).is_object(), "{object} has no target");
-        assert!(object["prefixItems"].is_null(), "client generators can't read a tuple: {object}");
     });
 }
 
@@ -48,16 +47,84 @@ fn examples_match_their_schemas() {
 }
 
 #[test]
-fn board_scores_can_be_64_bit_integers() {
+fn reshaped_unions_accept_only_their_variants() {
     let document = document(&routes());
-    for name in ["ScoreColumn", "JsonScore"] {
-        let schema = &document["components"]["schemas"][name];
-        assert_eq!(schema["anyOf"][0]["format"], "int64", "{name}");
-        for score in [json!(i64::MAX), json!(0.5), json!("7")] {
-            assert_eq!(validate(&document, schema, &score), Ok(()), "{name}");
-        }
-        assert!(validate(&document, schema, &json!(true)).is_err(), "{name}");
+    let (key, entry) = (json!({ "key": "k" }), json!({ "eid": 1, "revision": 0 }));
+    for (name, valid, invalid) in [
+        ("ScoreColumn", json!([i64::MAX, 0.5, "7"]), json!([true, [7]])),
+        ("JsonScore", json!([i64::MAX, 0.5, "7", [7, "0.5"]]), json!([true, null, [[7]]])),
+        ("TextOrBytes", json!(["text", [255]]), json!([7, null, ["text"]])),
+        ("ExpectedValue", json!(["text", 7, null, [7], {}]), json!([])),
+        (
+            "TransactionStep",
+            json!([{ "get": key }]),
+            json!([{}, { "get": key, "delete": key }, { "jump": key }]),
+        ),
+        (
+            "StepResult",
+            json!([{ "sum": -1 }, entry]),
+            json!([{}, { "eid": 1 }, { "sum": 1, "count": 1 }]),
+        ),
+    ] {
+        let accepts = |it| validate(&document, &document["components"]["schemas"][name], it);
+        items(&valid).for_each(|it| assert_eq!(accepts(it), Ok(()), "{name}"));
+        items(&invalid).for_each(|it| assert!(accepts(it).is_err(), "{name} accepts {it}"));
     }
+}
+
+/// Generated Go has all types, their helpers and the constants of all enums in one package.
+#[test]
+fn names_do_not_collide_in_generated_go() {
+    let mut names = BTreeSet::new();
+    for (name, schema) in document(&routes())["components"]["schemas"].as_object().unwrap() {
+        let helpers = ["", "New", "Nullable", "NewNullable"].map(|it| format!("{it}{name}"));
+        let constants = items(schema.get("x-enum-varnames").unwrap_or(&schema["enum"]));
+        let constants = constants.map(|it| it.as_str().unwrap().to_uppercase());
+        for declared in helpers.into_iter().chain(constants) {
+            assert!(names.insert(declared.clone()), "{name} declares {declared} again");
+        }
+    }
+}
+
+/// `cargo xtask test --thorough` runs the generator itself.
+#[test]
+fn schemas_avoid_what_client_generators_get_wrong() {
+    let document = document(&routes());
+    let has_type = |it: &Value, name| items(&it["type"]).chain([&it["type"]]).any(|it| it == name);
+    walk(&document, &mut |object| {
+        assert!(object["prefixItems"].is_null(), "a tuple is unreadable: {object}");
+        let format = object["format"].as_str().unwrap_or_default();
+        let is_narrow = has_type(object, "integer") && !["int32", "int64"].contains(&format)
+            || has_type(object, "number") && format != "double";
+        assert!(!is_narrow, "a number without a known format gets 32 bits: {object}");
+        let is_nullable = items(&object["oneOf"]).any(|it| it["type"] == "null");
+        let is_union = items(&object["oneOf"]).count() > if is_nullable { 2 } else { 0 };
+        assert!(!is_union, "Java matches several variants of a oneOf: {object}");
+        if let Some(equals) = object["properties"].get("equals") {
+            assert!(equals["$ref"].is_string(), "Java can't have the setter equals(Object)");
+        }
+    });
+    for (name, schema) in document["components"]["schemas"].as_object().unwrap() {
+        for variant in items(&schema["anyOf"]).map(|it| resolve(&document, it)) {
+            let is_scalar = !has_type(variant, "array") && !has_type(variant, "object");
+            assert!(is_scalar, "Java can't tell the variants of {name} apart");
+        }
+        walk(&schema["properties"], &mut |field| {
+            let is_anonymous =
+                ["properties", "anyOf", "allOf"].iter().any(|it| !field[it].is_null());
+            assert!(!is_anonymous, "a type inside {name} has no name: {field}");
+        });
+    }
+}
+
+#[test]
+fn generated_clients_try_an_exact_type_before_a_float() {
+    let document = document(&routes());
+    let variants = &document["components"]["schemas"]["ScoreColumn"]["anyOf"];
+    // Go tries named types first, and Java `BigDecimal`.
+    let mut named = items(variants).map(|it| &resolve(&document, it)["anyOf"][0]);
+    assert!(named.any(|it| it["format"] == "int64"));
+    assert!(items(variants).any(|it| *it == json!({ "type": "string", "format": "number" })));
 }
 
 /// The responses that the examples of the routes don't produce.

@@ -56,6 +56,10 @@ fn validate_declared(document: &Value, schema: &Value, value: &Value) -> Result<
     let matches = items(&schema["oneOf"]).filter(|it| validate(document, it, value).is_ok());
     require(matches.count() == 1, "oneOf")?;
     require(items(&schema["anyOf"]).any(|it| validate(document, it, value).is_ok()), "anyOf")?;
+    if schema["if"].is_object() {
+        let holds = validate(document, &schema["if"], value).is_ok();
+        validate(document, &schema[if holds { "then" } else { "else" }], value)?;
+    }
     for part in items(&schema["allOf"]) {
         validate_declared(document, resolve(document, part), value)?;
     }
@@ -63,7 +67,13 @@ fn validate_declared(document: &Value, schema: &Value, value: &Value) -> Result<
     let Some(fields) = value.as_object() else { return Ok(()) };
     let mut required = items(&schema["required"]).filter_map(Value::as_str);
     require(required.all(|name| fields.contains_key(name)), "required")?;
+    let count = Some(fields.len() as u64);
+    require(count >= schema["minProperties"].as_u64(), "minProperties")?;
+    require(count <= schema["maxProperties"].as_u64(), "maxProperties")?;
     fields.iter().try_for_each(|(name, field)| {
+        if let Some(dependent) = schema["dependentSchemas"].get(name) {
+            validate(document, dependent, value)?;
+        }
         let schema = schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]);
         validate(document, schema, field).map_err(|problem| format!("{name}: {problem}"))
     })

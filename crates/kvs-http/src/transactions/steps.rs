@@ -106,7 +106,7 @@ pub(crate) struct CheckStep {
     exists: Option<bool>,
     /// The value that the target must have.
     #[serde(default, deserialize_with = "present")]
-    #[schema(value_type = Option<Value>)]
+    #[schema(value_type = Option<ExpectedValue>, nullable = false)]
     equals: Option<Box<RawValue>>,
     /// The version that `get` has returned for the target.
     version: Option<String>,
@@ -117,6 +117,20 @@ pub(crate) struct CheckStep {
     #[schema(value_type = Option<f64>)]
     at_most: Option<Box<RawValue>>,
 }
+
+/// A string, or any other JSON value.
+// With a plain `Value`, generated Java would have a setter `equals(Object)`, which doesn't compile.
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+#[expect(dead_code, reason = "this type only describes JSON")]
+enum ExpectedValue {
+    Text(String),
+    Other(AnyValue),
+}
+
+/// Any JSON value.
+#[derive(Serialize, ToSchema)]
+struct AnyValue(serde_json::Value);
 
 /// A string and its value.
 #[derive(Deserialize, ToSchema)]

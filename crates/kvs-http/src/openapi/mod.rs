@@ -9,6 +9,8 @@ use super::response::ErrorResponse;
 use super::route::{Example, Route, resource};
 use super::tokens;
 
+mod reshape;
+
 /// Returns the OpenAPI document for `routes`.
 pub(super) fn document(routes: &[Route]) -> Value {
     let mut paths = BTreeMap::<_, Map<_, _>>::new();
@@ -19,8 +21,8 @@ pub(super) fn document(routes: &[Route]) -> Value {
     let mut errors = Operation::default();
     let error = errors.json::<ErrorResponse>();
     let operations = routes.iter().map(|route| &route.operation).chain([&errors]);
-    let schemas: BTreeMap<_, _> =
-        operations.flat_map(|it| &it.schemas).map(|(name, schema)| (name, schema)).collect();
+    let derived = operations.flat_map(|it| &it.schemas);
+    let derived = derived.map(|(name, schema)| (name.as_str(), json!(schema))).collect();
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -30,7 +32,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
         },
         "paths": paths,
         "components": {
-            "schemas": schemas,
+            "schemas": reshape::reshape(&derived),
             "securitySchemes": {
                 "password": { "type": "http", "scheme": "basic", "description": "A user name and password" },
                 "bearer": { "type": "http", "scheme": "bearer", "description": "The password of a password file, or a read token" },
