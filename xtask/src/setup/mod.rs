@@ -16,6 +16,7 @@ mod cxx;
 pub(crate) mod import_sources;
 mod libclang;
 pub(crate) mod libraries;
+pub(crate) mod openapi_generator;
 pub(crate) mod packaging;
 pub(crate) mod redis;
 pub(crate) mod rocksdb;

@@ -98,6 +98,7 @@ pub(super) fn install(metadata: &Metadata, args: &Args) -> Result<Variables> {
         }
         libraries::sidekiq();
         variables.extend(setup::import_sources::ready(metadata)?);
+        variables.extend(setup::openapi_generator::ready(metadata)?);
     }
     Ok(variables)
 }

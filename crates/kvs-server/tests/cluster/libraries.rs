@@ -81,6 +81,23 @@ fn a_client_generated_from_the_openapi_document_works() {
 }
 
 #[test]
+#[ignore = "`cargo xtask test --thorough` installs OpenAPI Generator, Go, Java and .NET for it"]
+fn openapi_generator_clients_compile_and_fail_over() {
+    let path = std::env::var_os("TEST_GENERATOR_PATH").expect("run `cargo xtask test --thorough`");
+    let mut cluster = Cluster::start(3, &[]);
+    let mut command = Command::new("python3");
+    command.arg(Path::new(PROGRAMS).join("http/openapi-generator/run.py")).env("PATH", path);
+    command.args(cluster.nodes().iter().map(|node| node.addresses().http.to_string()));
+    let directory = tempfile::tempdir().unwrap();
+    let mut script = Script::start(command.current_dir(&directory));
+    for stage in ["the page's clients", "default Go", "default C#", "Go", "Java"] {
+        script.wait_for(&format!("built {stage}"));
+    }
+    cluster.nodes_mut()[0].kill();
+    script.finish();
+}
+
+#[test]
 #[ignore = "takes a minute: cargo xtask test --thorough"]
 fn schemathesis_finds_no_mismatch_with_the_openapi_document() {
     let Some(libraries) = libraries() else { return };
