@@ -1,0 +1,80 @@
+using System.Globalization;
+
+namespace Kvs.Client;
+
+/// <summary>A checked and encoded request. All attempts of a call send the same one.</summary>
+internal sealed class EncodedRequest
+{
+    private const int KeyBytesMax = 255;
+
+    public EncodedRequest(Request request, int database, TimeSpan maxAge)
+    {
+        var isCached = request.IsCacheable && maxAge.TotalMilliseconds >= 1;
+        var path = string.Format(CultureInfo.InvariantCulture, request.Path, [.. request.Names.Select(Segment)]);
+        var query = Query.Encode(
+        [
+            .. request.Query,
+            ("db", database == 0 ? null : database),
+            ("max_age", isCached ? Durations.Format(maxAge) : null),
+        ]);
+        Method = request.Method;
+        Target = query.Length == 0 ? path : $"{path}?{query}";
+        // Every node has a cache, which takes load off the owner.
+        OwnerKey = isCached ? null : request.OwnerKey;
+        IdempotencyKey = request.IsWrite ? request.IdempotencyKey ?? NewKey() : null;
+        Headers = [.. request.Headers.Where(it => it.Value is not null).Select(it => (it.Name, HeaderValue(it.Name, it.Value!)))];
+        if (IdempotencyKey is not null)
+        {
+            AddKeyHeaders(IdempotencyKey);
+        }
+        // Every write has a body, because `Attempt` learns from the body whether the request was sent.
+        Body = request.Json is { } json
+            ? Body.Json(WireJson.Encode(json))
+            : request.Content ?? (request.IsWrite ? Body.Of(ReadOnlyMemory<byte>.Empty) : null);
+    }
+
+    public HttpMethod Method { get; }
+
+    /// <summary>The path and the query.</summary>
+    public string Target { get; }
+
+    public List<(string Name, string Value)> Headers { get; }
+
+    public Body? Body { get; }
+
+    /// <summary>Present in every write, and in no read.</summary>
+    public string? IdempotencyKey { get; }
+
+    public string? OwnerKey { get; }
+
+    public static string NewKey() => Guid.NewGuid().ToString("N");
+
+    /// <summary>Refuses text that would end its header line.</summary>
+    public static string HeaderValue(string role, string value) =>
+        IsPrintable(value) ? value : throw new InvalidRequestException($"the {role} must be printable ASCII");
+
+    private static bool IsPrintable(string text) => !text.AsSpan().ContainsAnyExceptInRange(' ', '~');
+
+    private static object Segment(object name) => name is long ? name : Query.Escape(Names.Checked((string)name));
+
+    /// <summary>
+    /// Escapes a key, because a header can't hold every character. The quotes preserve spaces at its ends. The TypeScript
+    /// client doesn't escape <c>%</c> in printable ASCII, so all clients also send such a key unescaped, as an alias.
+    /// </summary>
+    private void AddKeyHeaders(string key)
+    {
+        var escaped = string.Concat(Utf8Text.Encode(key).Select(it => it is < 32 or > 126 or (byte)'%' ? $"%{it:X2}" : $"{(char)it}"));
+        if (escaped != key && IsPrintable(key))
+        {
+            Headers.Add(("Idempotency-Alias", $"\"{key}\""));
+            // Escaping `%` must not make a valid key too long.
+            escaped = escaped.Length > KeyBytesMax ? key : escaped;
+        }
+        if (escaped.Length is 0 or > KeyBytesMax)
+        {
+            throw new InvalidRequestException(
+                $"an idempotency key must have 1 to {KeyBytesMax} bytes, where a byte outside printable ASCII counts as 3");
+        }
+        Headers.Add(("Idempotency-Key", $"\"{escaped}\""));
+    }
+}
