@@ -1,18 +1,18 @@
 //! Runs the `check` scripts of the client libraries in `clients/`.
 
-use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::cargo::{Metadata, Profile};
-use crate::setup::libraries;
+use crate::setup::{self, dotnet, libraries};
 use crate::sh::{self, Error, Result};
 
-const LANGUAGES: [&str; 2] = ["typescript", "python"];
+const LANGUAGES: [&str; 3] = ["typescript", "python", "csharp"];
 
 /// Runs the linters and the type checks.
 pub(crate) fn lint(metadata: &Metadata) -> Result {
-    check(metadata, &libraries::ready(metadata)?, "lint", &[])
+    let directories = vec![libraries::ready(metadata)?.join("bin"), dotnet::ready(metadata)?];
+    check(metadata, directories, "lint", &[])
 }
 
 /// Tests the clients against the binary that the workspace's tests have built. `tools` is the directory of [`libraries`].
@@ -22,15 +22,29 @@ pub(crate) fn test(
     tools: &Path,
     skip_log: (&str, PathBuf),
 ) -> Result {
-    let binary = metadata.program(profile, "kvs");
-    check(metadata, tools, "test", &[("KVS_BIN", binary), skip_log])
+    let mut directories = vec![tools.join("bin")];
+    let mut variables = vec![("KVS_BIN", metadata.program(profile, "kvs")), skip_log];
+    // The C# client's script logs what it skips without an SDK.
+    directories.extend(or_warn(dotnet::ready(metadata)));
+    variables.extend(or_warn(dotnet::newer(metadata)).map(|it| (dotnet::NEWER_VARIABLE, it)));
+    check(metadata, directories, "test", &variables)
 }
 
-/// Runs each client's script with the Node.js in `tools`, also after one has failed.
-fn check(metadata: &Metadata, tools: &Path, task: &str, variables: &[(&str, PathBuf)]) -> Result {
-    let inherited = env::var_os("PATH").unwrap_or_default();
-    let path = env::join_paths([tools.join("bin")].into_iter().chain(env::split_paths(&inherited)));
-    let path = path.map_err(|e| Error::at(tools, e))?;
+fn or_warn(installed: Result<PathBuf>) -> Option<PathBuf> {
+    if let Err(Error::Message(why)) = &installed {
+        eprintln!("warning: cannot install a .NET SDK: {why}");
+    }
+    installed.ok()
+}
+
+/// Runs each client's script with the tools in `directories`, also after one has failed.
+fn check(
+    metadata: &Metadata,
+    directories: Vec<PathBuf>,
+    task: &str,
+    variables: &[(&str, PathBuf)],
+) -> Result {
+    let path = setup::path_with(directories)?;
     let mut outcome = Ok(());
     for language in LANGUAGES {
         let mut command = Command::new("bash");

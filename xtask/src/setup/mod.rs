@@ -4,6 +4,7 @@
 //! either.
 
 use std::env;
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use crate::cargo::Metadata;
@@ -13,6 +14,7 @@ mod apt;
 pub(crate) mod cache;
 pub(crate) mod conda;
 mod cxx;
+pub(crate) mod dotnet;
 pub(crate) mod import_sources;
 mod libclang;
 pub(crate) mod libraries;
@@ -39,6 +41,13 @@ To use other locations, set LIBCLANG_PATH and CXX.
 /// Searches `PATH` for a binary.
 pub(crate) fn find(name: &str) -> Option<PathBuf> {
     env::split_paths(&env::var_os("PATH")?).map(|dir| dir.join(name)).find(|path| path.is_file())
+}
+
+/// Returns `PATH` with `directories` in front.
+pub(crate) fn path_with(directories: impl IntoIterator<Item = PathBuf>) -> Result<OsString> {
+    let inherited = env::var_os("PATH").unwrap_or_default();
+    let path = env::join_paths(directories.into_iter().chain(env::split_paths(&inherited)));
+    path.map_err(|e| Error::Message(format!("cannot extend PATH: {e}")))
 }
 
 /// Sets up the machine, and prints what was found.
