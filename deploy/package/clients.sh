@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the npm package and the wheel of the clients. `cargo xtask dist` runs this.
+# Builds the npm package, the wheel and the NuGet package of the clients. `cargo xtask dist` runs this.
 #
 # Usage: clients.sh OUTPUT_DIRECTORY, as an absolute path
 set -euo pipefail
@@ -14,7 +14,7 @@ fi
 # Building a copy leaves no files in the checkout.
 stage=$(mktemp --directory)
 trap 'rm -rf "$stage"' EXIT
-tar --create --dereference --exclude={node_modules,dist,build,.venv,__pycache__} LICENSE clients | tar --extract --directory "$stage"
+tar --create --dereference --exclude={node_modules,dist,build,.venv,__pycache__,bin,obj} LICENSE clients | tar --extract --directory "$stage"
 mkdir -p "$out"
 
 cd "$stage/clients/typescript"
@@ -23,3 +23,5 @@ npm pack --loglevel warn --pack-destination "$out"
 
 python3 -m venv "$stage/venv"
 "$stage/venv/bin/pip" wheel --quiet --disable-pip-version-check --no-deps --wheel-dir "$out" "$stage/clients/python"
+
+CARGO_TARGET_DIR=$stage/target "$stage/clients/csharp/check" pack "$out"

@@ -15,7 +15,7 @@ pub(crate) struct Options {
     /// Write the packages here instead of target/packages.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Leave out the TypeScript and Python clients, which need npm and Python.
+    /// Leave out the TypeScript, Python and C# clients, which need npm, Python and the .NET SDK.
     #[arg(long)]
     no_clients: bool,
 }
@@ -40,7 +40,8 @@ pub(crate) fn run(options: Options) -> Result {
     let scripts = metadata.workspace_root.join("deploy/package");
     sh::run(Command::new(scripts.join("server.sh")).arg(binary).arg(&out))?;
     if !options.no_clients {
-        sh::run(Command::new(scripts.join("clients.sh")).arg(&out))?;
+        let path = setup::path_with([setup::dotnet::ready(&metadata)?])?;
+        sh::run(Command::new(scripts.join("clients.sh")).arg(&out).env("PATH", path))?;
     }
     eprintln!("the packages are in {}", out.display());
     Ok(())
