@@ -6,9 +6,31 @@ internal static class Overrides
     /// <summary>The schemas in the client's API. Those in their fields are public too.</summary>
     public static readonly string[] Public =
     [
-        "Alter", "BoardDeclaration", "BoardInfo", "BoardOutcomes", "BoardPage", "BoardStatus", "BoardSubmission", "BoardUpdated",
-        "Cohort", "CohortView", "Entity", "ErrorCode", "FeedInfo", "FileEntry", "IndexDeclaration", "IndexInfo", "MemberTier",
-        "Memberships", "Submission", "SubmitMode", "SubmitResult", "TableDeclaration", "TableInfo", "Unread", "WrittenEntry",
+        "Alter",
+        "BoardDeclaration",
+        "BoardInfo",
+        "BoardOutcomes",
+        "BoardPage",
+        "BoardStatus",
+        "BoardSubmission",
+        "BoardUpdated",
+        "Cohort",
+        "CohortView",
+        "Entity",
+        "ErrorCode",
+        "FeedInfo",
+        "FileEntry",
+        "IndexDeclaration",
+        "IndexInfo",
+        "MemberTier",
+        "Memberships",
+        "Submission",
+        "SubmitMode",
+        "SubmitResult",
+        "TableDeclaration",
+        "TableInfo",
+        "Unread",
+        "WrittenEntry",
     ];
 
     /// <summary>The schemas that the client needs, although no generated operation returns them.</summary>

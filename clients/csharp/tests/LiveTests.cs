@@ -23,12 +23,14 @@ internal static class LiveTests
         using (var home = await kvs.Timeline(Name("home")).LiveAsync())
         {
             That(top.Current is { Entries: [], Period: null } && cohort.Current is { Entries: [], Tier: null });
-            await Declared(board.Name, Points with { Cohort = 2 });
+            await Declared(board.Name, Points with { Periods = [BoardCycle.Season], Cohort = 2 });
             await board.SubmitAllAsync(SubmitMode.Set, [Entry("a", 3), Entry("b", 2), Entry("c", 1)]);
             await kvs.Feed(Name("feed")).AddAsync("goal");
             await Becomes(
                 () => List(top, around, among).Select(view => string.Concat(view.Current.Entries.Select(it => it.Member))), List("a", "bc", "ac"));
             await Becomes(() => (cohort.Current.Rank, Values(feed), Values(home), open), (2, "goal", "goal", 1));
+            await board.CloseSeasonAsync(1);
+            await Becomes(() => (cohort.Current.Period?.Id, cohort.Current.Entries.Count), ("season:2", 0));
         }
         await Becomes(() => open, 0);
     }

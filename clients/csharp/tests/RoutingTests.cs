@@ -7,9 +7,22 @@ internal static class RoutingTests
     /// <summary>Keys and their buckets among 65,536, from the reference implementation of XXH3.</summary>
     private static readonly (string Key, int Bucket)[] Buckets =
     [
-        (Letters(1), 59078), (Letters(3), 30895), (Letters(4), 25751), (Letters(8), 28485), (Letters(9), 57565), (Letters(16), 62644),
-        (Letters(17), 55299), (Letters(33), 45127), (Letters(97), 39182), (Letters(128), 23495), (Letters(129), 26105),
-        (Letters(240), 40281), ($"{{{Letters(144)}}}{Letters(240)}", 37086), ("Zoë", 17633), ("a{}{b}", 57602), ("a}b{c", 50466),
+        (Letters(1), 59078),
+        (Letters(3), 30895),
+        (Letters(4), 25751),
+        (Letters(8), 28485),
+        (Letters(9), 57565),
+        (Letters(16), 62644),
+        (Letters(17), 55299),
+        (Letters(33), 45127),
+        (Letters(97), 39182),
+        (Letters(128), 23495),
+        (Letters(129), 26105),
+        (Letters(240), 40281),
+        ($"{{{Letters(144)}}}{Letters(240)}", 37086),
+        ("Zoë", 17633),
+        ("a{}{b}", 57602),
+        ("a}b{c", 50466),
     ];
 
     public static async Task ABusyClientSendsEachCallToItsOwnerUntilThatFails()

@@ -53,9 +53,19 @@ internal sealed class Cluster : IDisposable
     {
         var process = Child.Start(_directory.FullName,
         [
-            Child.Variable("KVS_BIN"), "serve", "--json", "--log-level=error", "--memory=512MiB",
-            $"--node-name=n{_nodes.Count}", $"--data-dir=n{_nodes.Count}", "--password-file=password", "--token-key-file=token.key",
-            "--rpc-addr=127.0.0.1:0", "--resp-addr=127.0.0.1:0", "--http-addr=127.0.0.1:0", .. flags,
+            Child.Variable("KVS_BIN"),
+            "serve",
+            "--json",
+            "--log-level=error",
+            "--memory=512MiB",
+            $"--node-name=n{_nodes.Count}",
+            $"--data-dir=n{_nodes.Count}",
+            "--password-file=password",
+            "--token-key-file=token.key",
+            "--rpc-addr=127.0.0.1:0",
+            "--resp-addr=127.0.0.1:0",
+            "--http-addr=127.0.0.1:0",
+            .. flags,
         ]);
         var addresses = await process.StandardOutput.ReadLineAsync() ?? throw new InvalidOperationException("A node didn't start.");
         _nodes.Add((process, JsonNode.Parse(addresses)!));
