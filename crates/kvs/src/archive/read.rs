@@ -1,5 +1,6 @@
 //! Verifies and reads an archive.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -67,7 +68,9 @@ impl<V: Visitor> Visitor for Cancellable<V> {
 pub(super) struct ArchiveReader {
     path: PathBuf,
     zip: Arc<Mutex<ZipArchive<File>>>,
-    manifest: Arc<Manifest>,
+    /// The parts to read.
+    parts: Vec<Part>,
+    is_base: bool,
     /// When the backup began, if the archive records it.
     pub(super) taken_ms: Option<u64>,
     /// The time of its records, if they are older.
@@ -117,8 +120,9 @@ impl ArchiveReader {
         let times = comment.strip_prefix(manifest::TAKEN).unwrap_or_default();
         let (taken, records) = times.split_once(manifest::RECORDS_TAKEN).unwrap_or((times, ""));
         let (taken_ms, records_ms) = (taken.parse().ok(), records.parse().ok());
-        let (zip, manifest) = (Arc::new(Mutex::new(zip)), Arc::new(manifest));
-        Ok(Self { path, zip, manifest, taken_ms, records_ms, has_replies, cluster_id })
+        let (zip, parts) = (Arc::new(Mutex::new(zip)), manifest.parts().cloned().collect());
+        let is_base = manifest.is_base();
+        Ok(Self { path, zip, parts, is_base, taken_ms, records_ms, has_replies, cluster_id })
     }
 
     /// Opens the zip file of `length` bytes, and checks its manifest.
@@ -142,7 +146,13 @@ impl ArchiveReader {
 
     /// Returns the number of rows.
     pub(super) fn rows(&self) -> u64 {
-        self.manifest.parts().map(|part| part.rows).sum()
+        self.parts.iter().map(|part| part.rows).sum()
+    }
+
+    /// Keeps only the parts with these indexes.
+    pub(super) fn with_parts(self, indexes: &BTreeSet<usize>) -> Self {
+        let parts = indexes.iter().filter_map(|index| self.parts.get(*index)).cloned().collect();
+        Self { parts, ..self }
     }
 
     /// Streams the rows to restore, one part at a time.
@@ -150,7 +160,7 @@ impl ArchiveReader {
         self,
         progress: impl FnMut(Progress) + Send + 'static,
     ) -> BoxStream<'static, Vec<StoredRow>> {
-        if !self.manifest.is_base() {
+        if !self.is_base {
             return self.all_pages(progress);
         }
         let mut staged = StagedRows::default();
@@ -166,7 +176,6 @@ impl ArchiveReader {
         self,
         mut progress: impl FnMut(Progress) + Send + 'static,
     ) -> BoxStream<'static, Vec<StoredRow>> {
-        let parts: Vec<Part> = self.manifest.parts().cloned().collect();
         let total = Some(self.rows());
         let mut done = 0;
         let mut report = move |rows: u64| {
@@ -174,7 +183,7 @@ impl ArchiveReader {
             progress(Progress { rows: done, total });
         };
         stream::pages((self, 0), move |(reader, n): (Self, usize)| {
-            let next = parts.get(n).cloned();
+            let next = reader.parts.get(n).cloned();
             report(next.as_ref().map_or(0, |part| part.rows));
             Box::pin(async move {
                 let Some(part) = next else { return Ok((Vec::new(), None)) };

@@ -173,9 +173,10 @@ impl Kvs {
             Some(_) => (!archive.has_replies).then_some(REPLIES_MISSING),
         };
         let records_ms = archive.records_ms;
-        // A replacing restore blocks the closings along with all other writes.
-        let passes = match plan.has_closings && !options.replace {
-            true => Vec::from(passes::boards_last(&archive, progress)),
+        // An embedded store announces no closings during a load, and neither does a cluster that refuses writes.
+        let pauses_closings = options.replace || matches!(self.mode, Mode::Embedded { .. });
+        let passes = match plan.has_closings && !pauses_closings {
+            true => passes::boards_last(archive, progress),
             false => vec![archive.pages(progress)],
         };
         let passes = Vec::from_iter(passes.into_iter().map(|pages| plan.select(pages)));
