@@ -262,7 +262,8 @@ mod cluster {
         let step = source.transaction(["cup"]).await.unwrap();
         step.existing_board::<String, i64>("cup").close_season().await.unwrap();
         step.commit().await.unwrap();
-        let rows = source.save(&path, |_| {}).await.unwrap();
+        source.save(&path, |_| {}).await.unwrap();
+        let rows = Kvs::memory().load(&path, |_| {}).await.unwrap();
 
         let kvs = start_node(directory.path()).await;
         let board = kvs.existing_board::<String, i64>("cup");
