@@ -1,17 +1,21 @@
+import java.io.IOException;
 import java.math.BigDecimal;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.*;
 import kvs.*;
 import kvs.api.*;
 import kvs.model.*;
 
-/** Checks what the guide says about generated Java. The arguments are a dead node and two live ones. */
+/** Checks what the guide says about generated Java. The arguments are a dead node, two live ones, and a proxy with faults. */
 class Check {
-  public static void main(String[] nodes) throws ApiException {
-    var client = Shop.connect(List.of(nodes), Duration.ofMinutes(1));
+  public static void main(String[] nodes) throws ApiException, IOException {
+    var client = Shop.connect(List.of(nodes).subList(0, 3), Duration.ofMinutes(1));
     scoresAndDataAreExact(new BoardsApi(client));
     stepsAndTheirErrors(new TransactionsApi(client));
     aWriteThatTimesOutCanBeRepeatedWithItsKey(Shop.connect(List.of(nodes[0]), Duration.ofMillis(100)), client);
+    faultsGiveTheOutcomesOfTheSharedCases(Shop.connect(List.of(nodes[0], nodes[3]), Duration.ofMinutes(1)), client);
     expect(new RingApi(client).getRing().getMembers().size(), 3);
   }
 
@@ -61,10 +65,28 @@ class Check {
       new TransactionsApi(dead).runTransaction(request, null, null);
       throw new AssertionError("a dead node has responded");
     } catch (ApiException failure) {
-      String key = ((Failover.Unavailable) failure.getCause()).idempotencyKey;
+      String key = ((Failover.UnknownOutcome) failure.getCause()).idempotencyKey;
       for (int i = 0; i < 2; i++) {
         expect(new TransactionsApi(live).runTransaction(request, null, key).getResults().get(0).getSum(), 1L);
       }
+    }
+  }
+
+  static void faultsGiveTheOutcomesOfTheSharedCases(ApiClient faulty, ApiClient direct) throws ApiException, IOException {
+    var lines = Files.readAllLines(Path.of("outcomes.tsv"));
+    for (int n = 0; n < lines.size(); n++) {
+      var pay = new TransactionRequest().addStepsItem(new TransactionStep().increment(new IncrementStep().key("java/case/" + n).by(1L)));
+      String outcome = "applied";
+      try {
+        expect(new TransactionsApi(faulty).runTransaction(pay, null, null).getResults().get(0).getSum(), 1L);
+      } catch (ApiException failure) {
+        outcome = "not_applied";
+        if (failure.getCause() instanceof Failover.UnknownOutcome unknown) {
+          outcome = "unknown";
+          expect(new TransactionsApi(direct).runTransaction(pay, null, unknown.idempotencyKey).getResults().get(0).getSum(), 1L);
+        }
+      }
+      assert lines.get(n).startsWith(outcome) : "found " + outcome + ", expected " + lines.get(n);
     }
   }
 }

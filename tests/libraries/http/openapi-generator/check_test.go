@@ -1,13 +1,16 @@
-// Checks what the guide says about generated Go. The arguments are a dead node and two live ones.
+// Checks what the guide says about generated Go. The arguments are a dead node, two live ones, and a proxy with faults.
 package main
 
 import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"math"
 	"net/http"
+	"os"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,7 +33,7 @@ func expect(t *testing.T, found, expected any) {
 }
 
 func TestScoresAndDataAreExact(t *testing.T) {
-	boards := connect(flag.Args(), time.Minute).BoardsAPI
+	boards := connect(flag.Args()[:3], time.Minute).BoardsAPI
 	columns := []kvs.DeclaredColumn{{Name: "a", Type: kvs.BOARDCOLUMNTYPE_I64}, {Name: "b", Type: kvs.BOARDCOLUMNTYPE_F64}}
 	must(boards.DeclareBoard(ctx, "go/exact").BoardDeclaration(kvs.BoardDeclaration{Columns: columns}).Execute())
 	submit := kvs.Submit{Mode: kvs.SUBMITMODE_SET, Score: []any{int64(math.MaxInt64), 0.1}, Data: []int{255}}
@@ -45,7 +48,7 @@ func TestScoresAndDataAreExact(t *testing.T) {
 }
 
 func TestStepsAndTheirErrors(t *testing.T) {
-	client := connect(flag.Args(), time.Minute)
+	client := connect(flag.Args()[:3], time.Minute)
 	run := func(steps ...kvs.TransactionStep) (*kvs.TransactionResults, *http.Response, error) {
 		return client.TransactionsAPI.RunTransaction(ctx).TransactionRequest(kvs.TransactionRequest{Steps: steps}).Execute()
 	}
@@ -76,12 +79,36 @@ func TestAWriteThatTimesOutCanBeRepeatedWithItsKey(t *testing.T) {
 	request := func(client *kvs.APIClient) kvs.ApiRunTransactionRequest {
 		return client.TransactionsAPI.RunTransaction(ctx).TransactionRequest(kvs.TransactionRequest{Steps: steps})
 	}
-	var unavailable *Unavailable
-	if _, _, err := request(connect(flag.Args()[:1], 100*time.Millisecond)).Execute(); !errors.As(err, &unavailable) {
+	var unknown *UnknownOutcome
+	if _, _, err := request(connect(flag.Args()[:1], 100*time.Millisecond)).Execute(); !errors.As(err, &unknown) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		repeated := request(connect(flag.Args(), time.Minute)).IdempotencyKey(unavailable.IdempotencyKey)
+		repeated := request(connect(flag.Args()[:3], time.Minute)).IdempotencyKey(unknown.IdempotencyKey)
 		expect(t, must(repeated.Execute()).Results[0].GetSum(), int64(1))
+	}
+}
+
+func TestFaultsGiveTheOutcomesOfTheSharedCases(t *testing.T) {
+	faulty := connect([]string{flag.Arg(0), flag.Arg(3)}, time.Minute).TransactionsAPI
+	direct := connect(flag.Args()[1:3], time.Minute).TransactionsAPI
+	lines, err := os.ReadFile("outcomes.tsv")
+	expect(t, err, nil)
+	for n, line := range strings.Split(string(lines), "\n") {
+		expected, faults, _ := strings.Cut(line, "\t")
+		step := kvs.TransactionStep{Increment: &kvs.IncrementStep{Key: fmt.Sprint("go/case/", n), By: 1}}
+		pay := kvs.TransactionRequest{Steps: []kvs.TransactionStep{step}}
+		paid, _, err := faulty.RunTransaction(ctx).TransactionRequest(pay).Execute()
+		outcome := "applied"
+		var unknown *UnknownOutcome
+		if errors.As(err, &unknown) {
+			outcome = "unknown"
+			paid = must(direct.RunTransaction(ctx).TransactionRequest(pay).IdempotencyKey(unknown.IdempotencyKey).Execute())
+		} else if err != nil {
+			outcome = "not_applied"
+		}
+		if outcome != expected || outcome != "not_applied" && paid.Results[0].GetSum() != 1 {
+			t.Errorf("%s: found %s, expected %s: %v, %v", faults, outcome, expected, paid, err)
+		}
 	}
 }
