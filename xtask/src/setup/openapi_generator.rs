@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::apt::Apt;
-use super::{cache, conda, find};
+use super::{cache, conda, dotnet, find};
 use crate::cargo::Metadata;
 use crate::sh::{self, Error, Result};
 
@@ -25,10 +25,9 @@ pub(crate) fn ready(metadata: &Metadata) -> Result<[(&'static str, PathBuf); 2]>
     let generator = dir(&format!("openapi-generator-{VERSION}"));
     let jar = install(&generator)?;
     conda::ready_in(dir("go"), "go-nocgo>=1.24", "go")?;
-    if !dir("dotnet-10/lib/dotnet/dotnet").is_file() {
-        conda::install(&dir("dotnet-10"), &["dotnet-sdk=10"])?;
-    }
-    let tools = [generator.join("bin"), dir("go/bin"), dir("dotnet-10/lib/dotnet")];
+    let mut sdk = dotnet::newer(metadata)?;
+    sdk.pop();
+    let tools = [generator.join("bin"), dir("go/bin"), sdk];
     let inherited = env::var_os("PATH").unwrap_or_default();
     Ok([
         ("TEST_GENERATOR_PATH", join(tools.into_iter().chain(env::split_paths(&inherited)))?),
