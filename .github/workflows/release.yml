@@ -32,6 +32,10 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 22
+      - if: matrix.arch == 'amd64'
+        uses: actions/setup-dotnet@v5
+        with:
+          dotnet-version: 8.0.x
       - run: apt-get update && apt-get install --yes --no-install-recommends dpkg-dev python3-venv
       - run: cargo xtask dist ${{ matrix.flags }}
         env:
@@ -97,6 +101,6 @@ jobs:
           merge-multiple: true
       - name: Draft the release
         run: |
-          sha256sum kvs* > SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" kvs* SHA256SUMS --repo "$GITHUB_REPOSITORY" --draft --verify-tag \
+          sha256sum kvs* Kvs.* > SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" kvs* Kvs.* SHA256SUMS --repo "$GITHUB_REPOSITORY" --draft --verify-tag \
             --notes "See the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
