@@ -6,10 +6,12 @@ import socket
 import time
 from itertools import islice
 
+import httpx
 import pytest
 
 from kvs_client import AsyncKvs, Board, ConflictError, Kvs, UnavailableError
 from kvs_client._retry import Nodes, Retry
+from kvs_client._wire import response_error
 
 from .nodes import PASSWORD, Node, wait_until
 from .proxy import Proxy
@@ -79,6 +81,13 @@ def test_outcomes(board: Board, proxy: Proxy) -> None:
                     kvs.board(board.name).add("ann", 1)
             assert pickle.loads(pickle.dumps(caught.value)).outcome == outcome
     assert board.add("ann", 1, idempotency_key=caught.value.idempotency_key)["score"] == [1]
+
+
+def test_the_error_for_a_redirect_says_that_nothing_changed() -> None:
+    request = httpx.Request("DELETE", "http://node/v1/names/a")
+    message = str(response_error(httpx.Response(308, headers={"Location": "/elsewhere"}, request=request)))
+    assert "redirect" in message
+    assert "nothing changed" in message
 
 
 def test_a_silent_node_is_skipped(urls: list[str], board: Board) -> None:

@@ -28,10 +28,11 @@ const cutAfter =
     to.write(body.slice(0, body.indexOf(text) + text.length), () => to.destroy());
   };
 
-test("an append counts once although its responses are lost", async (t) => {
+test("an append and a hash's increment count once although their responses are lost", async (t) => {
   await kvs.files("lost").put("f", "");
-  const flaky = await faulty(t, [lose, status(502, "<h1>Bad Gateway</h1>")]);
-  same(await flaky.files("lost").append("f", "abc"), 3);
+  const flaky = () => faulty(t, [lose, status(502, "<h1>Bad Gateway</h1>")]);
+  same(await (await flaky()).files("lost").append("f", "abc"), 3);
+  same(await (await flaky()).hash("lost-hash").add("a", 2), 2);
 });
 
 test("an aborted write has an unknown outcome only if it was sent", async (t) => {
