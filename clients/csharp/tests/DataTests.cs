@@ -60,6 +60,19 @@ internal static class DataTests
         Same((await table.InfoAsync()).Key, List("team", "id"));
     }
 
+    public static async Task AnUnsignedKeyIsExact()
+    {
+        var table = Store.Table<Player>(Name());
+        await table.CreateAsync();
+        ulong[] ids = [76_561_197_960_287_930, 76_561_197_960_287_931, ulong.MaxValue];
+        foreach (var id in ids)
+        {
+            That(await table.PutAsync(id, new(0)), $"{id} is no new key");
+        }
+        Same((await All(table.FindAsync())).Select(it => it.Key), ids);
+        That(List<TableKey>((byte)7, (short)7, (ushort)7, 7u, 7L, 7ul, 7f).All(it => it == 7));
+    }
+
     public static async Task LargeRecordsAreReadInSeveralRequests()
     {
         var table = Store.Table<Player>(Name());

@@ -20,6 +20,20 @@ public sealed record TableKey
     /// <summary>Creates a key of an integer.</summary>
     public static implicit operator TableKey(long value) => new(WireJson.ToElement(value));
 
+    /// <summary>Creates a key of an unsigned integer, such as a Steam ID, which a double would round.</summary>
+    public static implicit operator TableKey(ulong value) => new(WireJson.ToElement(value));
+
+    // Without the next three, a narrower integer would be ambiguous between `long` and `ulong`.
+
+    /// <inheritdoc cref="op_Implicit(long)"/>
+    public static implicit operator TableKey(int value) => (long)value;
+
+    /// <inheritdoc cref="op_Implicit(long)"/>
+    public static implicit operator TableKey(uint value) => (long)value;
+
+    /// <inheritdoc cref="op_Implicit(long)"/>
+    public static implicit operator TableKey(ushort value) => (long)value;
+
     /// <summary>Creates a key of a double.</summary>
     public static implicit operator TableKey(double value) => new(WireJson.ToElement((Number)value));
 
