@@ -39,7 +39,10 @@ public sealed record KvsClientOptions
     /// </summary>
     public TimeSpan AttemptTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    /// <summary>Converts your records, documents and feed values. By default, JSON names are in camel case.</summary>
+    /// <summary>
+    /// Converts your records, documents and feed values. By default, public properties and fields are stored, with names in
+    /// camel case.
+    /// </summary>
     public JsonSerializerOptions? JsonOptions { get; init; }
 
     /// <summary>Gets each warning of a node once, such as a value that an index skips. The default is to trace it.</summary>

@@ -63,6 +63,14 @@ internal static class ClientTests
         await Throws<InvalidRequestException>(() => kvs.Feed<double>(Name("feed")).AddAsync(double.NaN));
     }
 
+    public static async Task PublicFieldsAreStored()
+    {
+        var feed = Store.Feed<System.Numerics.Vector2>(Name());
+        await feed.AddAsync(new(1, 2));
+        Same((await Store.Feed(Name()).GetAsync(1))?.Value, """{"x":1,"y":2}""");
+        Same((await feed.GetAsync(1))?.Value.Y, 2);
+    }
+
     public static async Task AWarningIsReportedOnce()
     {
         List<string> warnings = [];

@@ -9,7 +9,8 @@ internal sealed class ValueJson
 
     public ValueJson(JsonSerializerOptions? options)
     {
-        _options = options is null ? new(JsonSerializerDefaults.Web) : new(options);
+        // Classes that are shared with a Unity game have public fields, which the serializer would silently drop.
+        _options = options is null ? new(JsonSerializerDefaults.Web) { IncludeFields = true } : new(options);
         _options.Encoder ??= JavaScriptEncoder.UnsafeRelaxedJsonEscaping;
         _options.Converters.Add(new ValidStringConverter());
     }
