@@ -88,6 +88,15 @@ internal static class TransactionTests
         Same((error.Step, error.Found, await Store.Counter(Name("other")).GetAsync()), (check.Index, "5", 1));
     }
 
+    public static async Task AConstructorThatThrowsDoesNotHideTheWrites()
+    {
+        var tx = Store.Transaction();
+        tx.Feed(Name()).Put("k", """{"coins":-1}""");
+        tx.Feed<Wallet>(Name()).Get("k");
+        That(await Throws<DecodeException>(() => tx.CommitAsync())
+            is { Outcome: Outcome.Unknown, InnerException: ArgumentOutOfRangeException });
+    }
+
     public static async Task AReadOfAnotherTypeDoesNotHideTheWrites()
     {
         await Store.Set(Name()).AddAsync("a");
@@ -96,5 +105,10 @@ internal static class TransactionTests
         Same((await Throws<DecodeException>(() => tx.CommitAsync())).Outcome, Outcome.NotApplied);
         tx.Counter(Name("counter")).Add();
         Same((await Throws<DecodeException>(() => tx.CommitAsync())).Outcome, Outcome.Unknown);
+    }
+
+    private sealed class Wallet(long coins)
+    {
+        public long Coins { get; } = coins >= 0 ? coins : throw new ArgumentOutOfRangeException(nameof(coins));
     }
 }

@@ -57,8 +57,9 @@ internal static class WireJson
         {
             return decode();
         }
-        catch (Exception error) when (error is JsonException or NotSupportedException)
+        catch (Exception error) when (error is not KvsException)
         {
+            // The constructor of a user's type may throw anything, also after a transaction was applied.
             throw new DecodeException($"cannot read the JSON as {typeof(T)}: {error.Message}", error);
         }
     }
