@@ -18,7 +18,7 @@ public sealed record KvsClientOptions
     /// <summary>A read token, instead of a password.</summary>
     public string? Token { get; init; }
 
-    /// <summary>Fetches a read token. The client calls it again when the token expires.</summary>
+    /// <summary>Fetches a read token, within <see cref="Timeout"/>. The client calls it again when the token expires.</summary>
     public Func<CancellationToken, Task<string>>? TokenProvider { get; init; }
 
     /// <summary>The database, from 0 to 15.</summary>

@@ -22,7 +22,7 @@ internal sealed class Session : IDisposable
             Timeout = options.Timeout is { } timeout ? Positive(timeout) : null,
         };
         Nodes = new Nodes(options.Nodes);
-        Credentials = new Credentials(options, Disposed);
+        Credentials = new Credentials(Options, Disposed);
         Values = new ValueJson(options.JsonOptions);
         Streams = new SharedStreams(new Transport(this, Options.Timeout));
         if (options.Routing && Nodes.Urls.Count > 1 && !Credentials.IsToken)

@@ -20,6 +20,7 @@ internal sealed class Attempt(Session session, string node, Func<TimeSpan> patie
     private readonly CancellationTokenSource _abort =
         CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, session.Disposed);
 
+    private string? _authorization;
     private HttpResponseMessage? _response;
     private Stream? _body;
 
@@ -69,6 +70,9 @@ internal sealed class Attempt(Session session, string node, Func<TimeSpan> patie
             throw ErrorResponse.ToException(node, status, await ReadAllAsync().ConfigureAwait(false));
         }
     }
+
+    /// <summary>Discards the token that the node has refused, and returns whether the next attempt will have a new one.</summary>
+    public bool RenewToken() => session.Credentials.Renew(_authorization);
 
     /// <summary>Reads a part of a stream or a download. Returns 0 at its end.</summary>
     public Task<int> ReadAsync(Memory<byte> buffer) => ReadAsync(buffer, SilenceMax);
@@ -122,9 +126,10 @@ internal sealed class Attempt(Session session, string node, Func<TimeSpan> patie
 
     private async Task<HttpResponseMessage> ExchangeAsync(HttpRequestMessage message, CancellationToken token)
     {
-        if (await session.Credentials.AuthorizationAsync(token).ConfigureAwait(false) is { } authorization)
+        _authorization = await session.Credentials.AuthorizationAsync(token).ConfigureAwait(false);
+        if (_authorization is not null)
         {
-            message.Headers.TryAddWithoutValidation("Authorization", authorization);
+            message.Headers.TryAddWithoutValidation("Authorization", _authorization);
         }
         return await session.Http.SendAsync(message, HttpCompletionOption.ResponseHeadersRead, token).ConfigureAwait(false);
     }

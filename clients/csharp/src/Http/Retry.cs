@@ -49,7 +49,7 @@ internal sealed class Retry(Session session, EncodedRequest request, TimeSpan? t
     /// <summary>Leaves the failed node, and returns the pause before the next attempt. Returns null to give up.</summary>
     public TimeSpan? Next(Attempt failed, KvsException error)
     {
-        if (error.StatusCode == HttpStatusCode.Unauthorized && !_hasRenewed && session.Credentials.Renew())
+        if (error.StatusCode == HttpStatusCode.Unauthorized && !_hasRenewed && failed.RenewToken())
         {
             _hasRenewed = true;
             return TimeSpan.Zero;

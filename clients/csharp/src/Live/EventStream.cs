@@ -36,10 +36,7 @@ internal sealed class EventStream(Session session, Attempt attempt) : IDisposabl
             {
                 // With an id, only one view has failed.
                 { Name: "failed", Id: null } failed => throw ErrorResponse.ToException(Node, 409, failed.Data),
-                { Name: "expired" } => throw new AccessDeniedException("the read token has expired")
-                {
-                    IsRetryable = session.Credentials.Renew(),
-                },
+                { Name: "expired" } => throw new AccessDeniedException("the read token has expired") { IsRetryable = attempt.RenewToken() },
                 var other => other,
             };
         }
