@@ -140,6 +140,16 @@ internal static class LiveTests
         await Throws<ObjectDisposedException>(() => kvs.Board(Name()).LiveAsync());
     }
 
+    public static async Task AStreamDoesNotKeepTheContextOfItsFirstView()
+    {
+        AsyncLocal<string> caller = new() { Value = "a web request" };
+        List<string?> callers = [];
+        using var http = new HttpClient(new Observer(() => callers.Add(caller.Value)));
+        using var kvs = new KvsClient(Options(), http);
+        using var view = await kvs.Board(Name()).LiveAsync();
+        Same(callers.Distinct(), List((string?)null));
+    }
+
     public static async Task AnExpiredTokenIsRenewedOrClosesTheView()
     {
         var board = await Declared(Name());
@@ -159,4 +169,13 @@ internal static class LiveTests
     }
 
     private static string Values(LiveView<IReadOnlyList<FeedEntry<string>>> view) => string.Concat(view.Current.Select(it => it.Value));
+
+    private sealed class Observer(Action onRequest) : DelegatingHandler(new SocketsHttpHandler { UseProxy = false })
+    {
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            onRequest();
+            return base.SendAsync(request, cancellationToken);
+        }
+    }
 }

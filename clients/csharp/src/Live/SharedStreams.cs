@@ -27,7 +27,11 @@ internal sealed class SharedStreams(Transport transport)
             if (stream is null)
             {
                 _streams.Add(stream = new SharedStream(transport, _streams));
-                _ = Task.Run(stream.RunAsync);
+                // The stream outlives this caller, and must not keep its web request or its trace.
+                using (ExecutionContext.SuppressFlow())
+                {
+                    _ = Task.Run(stream.RunAsync);
+                }
             }
             stream.Add(inbox);
         }
