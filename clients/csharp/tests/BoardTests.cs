@@ -108,6 +108,16 @@ internal static class BoardTests
         await Throws<InvalidCastException>(() => Task.FromResult((long)score[1]));
     }
 
+    public static async Task ScoresAreComparedExactly()
+    {
+        var board = await Declared(Name());
+        await board.SubmitAllAsync(SubmitMode.Set, [Entry("a", long.MaxValue), Entry("b", long.MaxValue - 1), Entry("c", 1)]);
+        var scores = (await board.TopAsync()).Entries.Select(it => it.Score[0]);
+        Same(scores.Concat([1.5, Math.Pow(2, 63), -1e300]).Order().Select(it => it.ToString()),
+            List("-1E+300", "1", "1.5", "9223372036854775806", "9223372036854775807", "9.223372036854776E+18"));
+        That(scores.Min() is var one && one < 1.5 && one <= 1 && one >= 1 && one > -1);
+    }
+
     private static BoardSubmission To(string board) => new() { Board = board, Member = "ann", Score = 1 };
 
     private static string Members(BoardPage? page) => string.Concat(page!.Entries.Select(it => it.Member));

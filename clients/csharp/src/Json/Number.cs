@@ -8,7 +8,7 @@ namespace Kvs.Client;
 /// <see cref="long"/> or <see cref="double"/> reads it.
 /// </summary>
 [JsonConverter(typeof(Converter))]
-public readonly struct Number : IEquatable<Number>, IFormattable
+public readonly struct Number : IEquatable<Number>, IComparable<Number>, IFormattable
 {
     /// <summary>Beyond 2^53, a double can't hold every integer.</summary>
     private const double ExactMax = 9_007_199_254_740_991;
@@ -41,6 +41,25 @@ public readonly struct Number : IEquatable<Number>, IFormattable
 
     /// <summary>Compares two numbers.</summary>
     public static bool operator !=(Number left, Number right) => !left.Equals(right);
+
+    /// <summary>Compares two numbers.</summary>
+    public static bool operator <(Number left, Number right) => left.CompareTo(right) < 0;
+
+    /// <summary>Compares two numbers.</summary>
+    public static bool operator <=(Number left, Number right) => left.CompareTo(right) <= 0;
+
+    /// <summary>Compares two numbers.</summary>
+    public static bool operator >(Number left, Number right) => left.CompareTo(right) > 0;
+
+    /// <summary>Compares two numbers.</summary>
+    public static bool operator >=(Number left, Number right) => left.CompareTo(right) >= 0;
+
+    /// <summary>Compares the exact values, also of integers that a double can't tell apart.</summary>
+    public int CompareTo(Number other)
+    {
+        static Int128 Whole(Number number) => number._real is { } real ? (Int128)real : number._integer;
+        return ((double)this).CompareTo((double)other) is not 0 and var order ? order : Whole(this).CompareTo(Whole(other));
+    }
 
     /// <inheritdoc/>
     public bool Equals(Number other) => (_integer, _real).Equals((other._integer, other._real));
