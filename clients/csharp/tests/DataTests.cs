@@ -28,6 +28,24 @@ internal static class DataTests
         That(await feed.InfoAsync() is { Count: 0, Head: 3, MaxAgeMs: 86_400_000 });
     }
 
+    public static async Task AListingAcceptsTheExtremeTimes()
+    {
+        var feed = Store.Feed(Name());
+        await feed.AddAsync("a");
+        Same((await All(feed.EntriesAsync(since: DateTimeOffset.MinValue, until: DateTimeOffset.MaxValue))).Count, 1);
+        Same((await All(feed.EntriesAsync(since: DateTimeOffset.MaxValue))).Count, 0);
+    }
+
+    public static async Task ACanceledListingStopsWithinItsPage()
+    {
+        await Store.Hash(Name()).PutAllAsync(new Dictionary<string, string> { ["a"] = "1", ["b"] = "2" });
+        using var cancel = new CancellationTokenSource();
+        await using var fields = Store.Hash(Name()).EntriesAsync().GetAsyncEnumerator(cancel.Token);
+        await Next(fields);
+        await cancel.CancelAsync();
+        await Throws<OperationCanceledException>(() => Next(fields));
+    }
+
     public static async Task ATimelineMergesAndMarks()
     {
         var (a, b, home) = (Store.Feed(Name("a")), Store.Feed(Name("b")), Store.Timeline(Name("home")));

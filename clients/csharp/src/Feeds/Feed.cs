@@ -125,8 +125,9 @@ public sealed class Feed<T>
         int? last = null, string? after = null, CancellationToken cancellationToken = default) =>
         _source.ChangesAsync(last, after, cancellationToken);
 
+    /// <summary>Uses Unix milliseconds, because a node refuses the timestamp of <see cref="DateTimeOffset.MaxValue"/>.</summary>
     private static string? Format(DateTimeOffset? time) =>
-        time?.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", System.Globalization.CultureInfo.InvariantCulture);
+        time is { } it ? FormattableString.Invariant($"{Math.Max(0, it.ToUnixTimeMilliseconds())}") : null;
 
     private Body Encode(T value) => Body.Of(_transport.Session.Values.ToFeedValue(value));
 

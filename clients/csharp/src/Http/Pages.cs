@@ -22,6 +22,7 @@ internal static class Pages
             (var items, hasNext) = read(page);
             foreach (var item in items)
             {
+                cancellationToken.ThrowIfCancellationRequested();
                 yield return item;
             }
         }

@@ -52,6 +52,7 @@ public sealed class SearchIndex<T> where T : class
             var page = await SearchAsync(query, offset, limit, cancellationToken).ConfigureAwait(false);
             foreach (var hit in page.Hits)
             {
+                cancellationToken.ThrowIfCancellationRequested();
                 yield return hit;
             }
             (offset, end) = (offset + limit, (int)Math.Min(page.Total, HitsMax));
