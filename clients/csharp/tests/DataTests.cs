@@ -154,6 +154,14 @@ internal static class DataTests
         await Throws<InvalidRequestException>(() => files.ReadAsync("a/2", offset: -1));
     }
 
+    public static async Task BytesThatAreNoTextAreListedAsAReplacement()
+    {
+        await Ring.RunAsync($@"SADD {Name("set")} ""\xff""");
+        await Ring.RunAsync($@"HSET {Name("hash")} a ""\xff""");
+        Same(await All(Store.Set(Name("set")).MembersAsync()), List("\uFFFD"));
+        Same((await All(Store.Hash(Name("hash")).EntriesAsync())).Select(it => it.Value), List("\uFFFD"));
+    }
+
     public static async Task HashesSetsAndNamesAreListed()
     {
         var (hash, set) = (Store.Hash(Name("hash")), Store.Set(Name("set")));

@@ -37,9 +37,7 @@ internal static class LiveTests
 
     public static async Task AViewFollowsASortedSet()
     {
-        using var http = Cluster.NewHttpClient();
-        using var command = new StringContent($$"""{"command":"ZADD {{Name()}} inf a 1.5 b -inf c"}""");
-        (await http.PostAsync($"{Ring.Urls[0]}/v1/commands", command)).EnsureSuccessStatusCode();
+        await Ring.RunAsync($"ZADD {Name()} inf a 1.5 b -inf c");
         using var view = await Store.Board(Name()).LiveAsync();
         await Becomes(() => view.Current.Entries.Select(it => $"{it.Member} {it.Score}"), List("a Infinity", "b 1.5", "c -Infinity"));
     }

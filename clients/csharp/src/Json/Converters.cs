@@ -38,7 +38,7 @@ internal sealed class JsonTextConverter : ValidStringConverter
     {
         JsonTokenType.String => reader.GetString()!,
         // A sorted set's member that is not UTF-8.
-        JsonTokenType.Null => "\uFFFD",
+        JsonTokenType.Null => Utf8Text.Replacement,
         _ => JsonElement.ParseValue(ref reader).GetRawText(),
     };
 }

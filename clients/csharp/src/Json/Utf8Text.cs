@@ -3,6 +3,9 @@ namespace Kvs.Client;
 /// <summary>Converts between strings and the bytes that a node stores.</summary>
 internal static class Utf8Text
 {
+    /// <summary>Stands for text that a node sends as null, because it is not UTF-8.</summary>
+    public const string Replacement = "\uFFFD";
+
     /// <summary>Refuses half a surrogate pair. Replacing it would make different names equal.</summary>
     public static string Valid(string text)
     {

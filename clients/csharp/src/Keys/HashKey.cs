@@ -33,12 +33,12 @@ public sealed class HashKey
     public Task<bool> RemoveAsync(string field, string? idempotencyKey = null, CancellationToken cancellationToken = default) =>
         _transport.ExistedAsync(Api.DeleteHashField(Name, field, idempotencyKey), cancellationToken);
 
-    /// <summary>Lists the fields, unordered, and fetches pages as needed. A value that is not UTF-8 is null.</summary>
-    public IAsyncEnumerable<KeyValuePair<string, string?>> EntriesAsync(
+    /// <summary>Lists the fields, unordered, and fetches pages as needed. A value that is not UTF-8 is U+FFFD.</summary>
+    public IAsyncEnumerable<KeyValuePair<string, string>> EntriesAsync(
         int pageSize = 100, CancellationToken cancellationToken = default) =>
         _transport.ListAsync(
             (HashPage? last) => Api.ListHashFields(Name, from: last?.Next, limit: Pages.Size(pageSize)),
-            page => (page.Fields.Select(it => KeyValuePair.Create(it.Field, it.Value)), page.Next is not null),
+            page => (page.Fields.Select(it => KeyValuePair.Create(it.Field, it.Value ?? Utf8Text.Replacement)), page.Next is not null),
             cancellationToken);
 
     /// <summary>Copies fields, and refuses those that <see cref="GetAsync"/> couldn't read.</summary>

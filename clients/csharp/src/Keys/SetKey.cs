@@ -22,10 +22,10 @@ public sealed class SetKey
     public Task<bool> ContainsAsync(string member, CancellationToken cancellationToken = default) =>
         _transport.RunAsync(tx => tx.Set(Name).Contains(member), null, cancellationToken);
 
-    /// <summary>Lists the members, unordered, and fetches pages as needed. A member that is not UTF-8 is null.</summary>
-    public IAsyncEnumerable<string?> MembersAsync(int pageSize = 100, CancellationToken cancellationToken = default) =>
+    /// <summary>Lists the members, unordered, and fetches pages as needed. A member that is not UTF-8 is U+FFFD.</summary>
+    public IAsyncEnumerable<string> MembersAsync(int pageSize = 100, CancellationToken cancellationToken = default) =>
         _transport.ListAsync(
             (SetPage? last) => Api.ListSetMembers(Name, from: last?.Next, limit: Pages.Size(pageSize)),
-            page => (page.Members, page.Next is not null),
+            page => (page.Members.Select(it => it ?? Utf8Text.Replacement), page.Next is not null),
             cancellationToken);
 }

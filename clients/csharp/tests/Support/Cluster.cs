@@ -35,6 +35,14 @@ internal sealed class Cluster : IDisposable
     public static HttpClient NewHttpClient() =>
         new(new SocketsHttpHandler { UseProxy = false }) { DefaultRequestHeaders = { Authorization = new("Bearer", Password) } };
 
+    /// <summary>Runs a command of the Redis port.</summary>
+    public async Task RunAsync(string command)
+    {
+        using var http = NewHttpClient();
+        using var body = new StringContent(JsonSerializer.Serialize(new { command }));
+        (await http.PostAsync($"{Urls[0]}/v1/commands", body)).EnsureSuccessStatusCode();
+    }
+
     public void Kill(string url) => Child.Kill(_nodes[Array.IndexOf(Urls, url)].Process);
 
     public void Dispose()
