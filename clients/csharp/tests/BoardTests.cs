@@ -29,6 +29,7 @@ internal static class BoardTests
         Same((await board.BestAsync("a", 2, "fast")).Displaced?.Text, "slow");
         Same((await board.SubmitUnrankedAsync(SubmitMode.Best, [Entry("a", 1), Entry("b", 1)])).Changed, List(false, true));
         await board.CloseSeasonAsync(1);
+        Same(((await board.TopAsync()).Period.Season, (await board.Period("all").TopAsync()).Period.Season), (2, (long?)null));
         await Throws<ConflictException>(() => board.Period("season:1").SetAsync("a", 1));
         await board.CorrectAsync(SubmitMode.Add, [Entry("a", 5), Entry("c", 1)], ["season:1"], create: true);
         Same((await board.Period("season:1").GetAsync("a"))?.Score, List(7));

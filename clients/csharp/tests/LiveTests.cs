@@ -131,7 +131,7 @@ internal static class LiveTests
         var (waiting, untilViewCloses, untilClientCloses) = (Next(loop), All(first), All(second));
         await stop.CancelAsync();
         await Throws<OperationCanceledException>(() => waiting);
-        first.Dispose();
+        await first.DisposeAsync();
         Same((await untilViewCloses).Count, 1);
         kvs.Dispose();
         Same(((await untilClientCloses).Count, second.IsConnected, second.Error), (1, false, (string?)null));

@@ -72,10 +72,15 @@ internal static class TransactionTests
         Same((best.Value.Changed, info.Value?.Head), (false, 2));
     }
 
+    public static async Task ARefusalStatesItsOutcomeOnce() =>
+        Same((await Throws<InvalidRequestException>(() => Store.Transaction().CommitAsync())).Message,
+            "a transaction needs at least one step (nothing changed)");
+
     public static async Task AVersionDetectsAChange()
     {
         var first = Store.Transaction();
         var read = first.Counter(Name()).Get();
+        await Throws<OperationCanceledException>(() => first.CommitAsync(new CancellationToken(canceled: true)));
         await first.CommitAsync();
 
         var second = Store.Transaction();

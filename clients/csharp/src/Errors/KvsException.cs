@@ -48,6 +48,6 @@ public partial class KvsException : Exception
     internal string Problem { get; set; }
 
     /// <summary>Matches how a node states the outcome of one attempt, which may not be that of the call.</summary>
-    [GeneratedRegex("[;:,.] [Nn]othing (?:was )?changed(?=$|[;:.])")]
+    [GeneratedRegex("[;:,.] [Nn]othing (?:changed|was changed|was done)(?=$|[;:.])")]
     private static partial Regex Unchanged();
 }

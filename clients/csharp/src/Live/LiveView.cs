@@ -11,11 +11,12 @@ namespace Kvs.Client;
 /// </code>
 /// </example>
 /// <typeparam name="T">The state. Each change creates a new one.</typeparam>
-public sealed class LiveView<T> : IAsyncEnumerable<T>, IDisposable where T : class
+public sealed class LiveView<T> : IAsyncEnumerable<T>, IDisposable, IAsyncDisposable where T : class
 {
     private readonly Inbox _inbox;
     private readonly CancellationTokenSource _closing = new();
     private volatile Version _newest = new(null);
+    private Task _running = Task.CompletedTask;
 
     private LiveView(Inbox inbox) => _inbox = inbox;
 
@@ -58,13 +59,20 @@ public sealed class LiveView<T> : IAsyncEnumerable<T>, IDisposable where T : cla
     /// <summary>Stops the updates.</summary>
     public void Dispose() => _closing.Cancel();
 
+    /// <summary>Stops the updates, and waits until <see cref="Current"/> is final.</summary>
+    public ValueTask DisposeAsync()
+    {
+        Dispose();
+        return new(_running);
+    }
+
     /// <summary>Returns the view once it has a state. Like any call, this fails if no node serves it in time.</summary>
     internal static async Task<LiveView<T>> OpenAsync(Transport transport, Inbox inbox, Reducer reduce, CancellationToken cancellationToken)
     {
         var view = new LiveView<T>(inbox);
         var started = view._newest.Replaced.Task;
         transport.Session.Streams.Add(inbox);
-        _ = view.RunAsync(transport.Session, reduce);
+        view._running = view.RunAsync(transport.Session, reduce);
         try
         {
             await started.WaitAsync(Backoff.ForTimer(transport.Timeout ?? Retry.DefaultTimeout), cancellationToken).ConfigureAwait(false);

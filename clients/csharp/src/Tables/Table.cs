@@ -61,7 +61,7 @@ public sealed partial class Table<T> where T : class
     {
         var tx = new Transaction(_transport);
         var read = tx.Table<T>(Name).Get(key);
-        await tx.CommitAsync(null, cancellationToken).ConfigureAwait(false);
+        await tx.CommitAsync(cancellationToken).ConfigureAwait(false);
         return new(read.Value, read.Version);
     }
 
@@ -175,7 +175,7 @@ public sealed partial class Table<T> where T : class
         }
         var tx = new Transaction(_transport);
         var reads = keys.ConvertAll(tx.Table<T>(Name).Get);
-        await tx.CommitAsync(null, cancellationToken).ConfigureAwait(false);
+        await tx.CommitAsync(cancellationToken).ConfigureAwait(false);
         return reads.Select(it => it.Value);
     }
 }

@@ -81,6 +81,10 @@ public sealed class Transaction
         await _transport.CallAsync(request, it => Complete(steps, it.Results), cancellationToken).ConfigureAwait(false);
     }
 
+    /// <summary>Runs the steps with a new idempotency key, and sets their results.</summary>
+    /// <exception cref="ConditionFailedException">A check has failed, so nothing has changed.</exception>
+    public Task CommitAsync(CancellationToken cancellationToken) => CommitAsync(null, cancellationToken);
+
     internal Step Add(TransactionStep json, string key) => Append(new Step(_steps.Count, json, key));
 
     internal Step<T> Add<TResult, T>(TransactionStep json, string key, Func<TResult, T> select) =>
