@@ -92,6 +92,7 @@ public sealed partial class Table<T> where T : class
     /// <summary>
     /// Replaces a record with the result of <paramref name="change"/>, and returns that. After a concurrent write,
     /// <paramref name="change"/> runs again, but only one of its results is applied. Throw in it to cancel the update.
+    /// Stored fields that <typeparamref name="T"/> lacks are dropped, unless it has a <c>JsonExtensionData</c> property.
     /// </summary>
     /// <exception cref="ConditionFailedException">Each of the <paramref name="attempts"/> has met a concurrent write.</exception>
     public Task<T> UpdateAsync(TableKey key, Func<T?, T> change, int attempts = 20, CancellationToken cancellationToken = default) =>
