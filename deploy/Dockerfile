@@ -7,14 +7,14 @@
 #   docker run --volume kvs:/data --volume ./deploy/secrets/password:/password:ro --publish 127.0.0.1:8343:8343 \
 #     --stop-timeout 60 kvs serve --http-addr 0.0.0.0:8343 --password-file /password
 #
-# A new node uses RocksDB, and an existing volume keeps its engine. --build-arg FEATURES=fjall,search,server leaves
-# RocksDB out.
+# A new node uses RocksDB, and an existing volume keeps its engine. --build-arg FEATURES=encryption,fjall,search,server
+# leaves RocksDB out.
 
 FROM rust:1.95-slim-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends g++ libclang-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
-ARG FEATURES=fjall,fs,rocksdb,search,server
+ARG FEATURES=encryption,fjall,fs,rocksdb,search,server
 # For `kvs --version`, because the build context has no git history.
 ARG KVS_BUILD_COMMIT
 # `cargo xtask setup` compiles RocksDB with the project's flags, and keeps it in the cache for the next build.

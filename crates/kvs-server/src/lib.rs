@@ -34,7 +34,7 @@
 //!
 //! The crates `kvs-redis` and `kvs-http` each provide one port without the other. This library also holds the code of the
 //! `kvs` binary, whose `kvs serve` uses the same [`Builder`]. Hidden items serve that binary, and may change in any release.
-//! Without the feature `server`, the library has only those hidden items.
+//! Without the feature `server`, the library has only those hidden items. Encrypted backups need the feature `encryption`.
 
 #[cfg(feature = "server")]
 mod backups;

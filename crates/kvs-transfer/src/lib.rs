@@ -6,7 +6,8 @@
 //! | feature | adds |
 //! |---|---|
 //! | `search` | the export and import of search indexes |
-//! | `s3` | archives in S3 and encrypted archives, for the server's backups |
+//! | `s3` | archives in S3, for the server's backups |
+//! | `encryption` | encrypted backups, and all of `s3` |
 //!
 //! Hidden items serve the other crates of kvs, and may change in any release.
 

@@ -99,7 +99,8 @@ fn start_all(program: &Path, plan: &Plan, options: &UpOptions) -> Result {
 
 /// Builds `kvs` with the cluster's backend.
 fn build(metadata: &Metadata, backend: Backend) -> Result<PathBuf> {
-    let without_cpp = ["-p", "kvs-server", "--no-default-features", "--features", "fjall,server"];
+    let without_cpp =
+        ["-p", "kvs-server", "--no-default-features", "--features", "encryption,fjall,server"];
     let args = match backend {
         Backend::Rocksdb => {
             setup::ready(metadata, setup::Build::Own)?;

@@ -37,6 +37,7 @@ mod disk_full;
 #[cfg(target_os = "linux")]
 mod disk_stall;
 mod embedded;
+#[cfg(feature = "encryption")]
 mod encryption;
 mod entities;
 mod events;

@@ -1,13 +1,13 @@
-//! Stands in for encryption in a build without the `s3` feature. A key is refused, so that nothing is written unencrypted.
+//! Stands in for encryption in a build without the `encryption` feature. A key is refused, so that nothing is written unencrypted.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use kvs_frontend::error::{Failure, Result};
 
 use crate::location::Payload;
 
-const PROBLEM: &str = "encrypted backups need a build with the `server` feature";
+const PROBLEM: &str = "encrypted backups need a build with the `encryption` feature";
 
 /// A key file, which this build can't read.
 #[derive(Clone, Debug)]
@@ -16,6 +16,10 @@ pub struct KeyFile;
 impl KeyFile {
     pub fn new(_: PathBuf) -> Self {
         Self
+    }
+
+    pub fn generate(_: &Path) -> Result<String> {
+        Self.check()
     }
 
     pub fn check(&self) -> Result<String> {
@@ -27,6 +31,11 @@ impl KeyFile {
     }
 }
 
-pub(super) fn decrypt(_: Option<&KeyFile>, _: impl Read, _: &mut impl Write) -> io::Result<()> {
-    Err(io::Error::new(ErrorKind::Unsupported, PROBLEM))
+/// Fails as for a missing key, so that no caller takes the object for lost or damaged.
+pub(in crate::location) fn decrypt(
+    _: Option<&KeyFile>,
+    _: impl Read,
+    _: &mut impl Write,
+) -> io::Result<()> {
+    Err(io::Error::new(ErrorKind::PermissionDenied, PROBLEM))
 }

@@ -4,21 +4,23 @@
 //! bytes, whatever its name.
 //!
 //! - `key_file`: the keys, and their rotation. `keys`: the syntax of their file. `stream`: encrypts and decrypts.
-//! - `key_name`: says in the header which key an object needs.
-//! - `disabled`: stands in for them in a build without the `s3` feature.
+//! - `key_name`: says in the header which key an object needs. `size`: what the format adds to an object.
+//! - `disabled`: refuses every key, in a build without the `encryption` feature.
 
-#[cfg(not(feature = "s3"))]
+#[cfg(not(feature = "encryption"))]
 mod disabled;
-#[cfg(feature = "s3")]
+#[cfg(feature = "encryption")]
 mod key_file;
-#[cfg(feature = "s3")]
+#[cfg(feature = "encryption")]
 mod key_name;
-#[cfg(feature = "s3")]
+#[cfg(feature = "encryption")]
 mod keys;
 #[cfg(feature = "s3")]
+mod size;
+#[cfg(feature = "encryption")]
 mod stream;
 #[cfg(test)]
-#[cfg(feature = "s3")]
+#[cfg(feature = "encryption")]
 mod tests;
 
 use std::fs::File;
@@ -29,14 +31,16 @@ use std::path::Path;
 use kvs::GuardedFile;
 
 use super::local::{COPY_BUFFER_BYTES, detached};
-#[cfg(not(feature = "s3"))]
+#[cfg(not(feature = "encryption"))]
 pub use disabled::KeyFile;
-#[cfg(not(feature = "s3"))]
-use disabled::decrypt;
-#[cfg(feature = "s3")]
+#[cfg(not(feature = "encryption"))]
+pub(super) use disabled::decrypt;
+#[cfg(feature = "encryption")]
 pub use key_file::KeyFile;
 #[cfg(feature = "s3")]
-pub(super) use stream::{decrypt, encrypted_size_max};
+pub(super) use size::encrypted_size_max;
+#[cfg(feature = "encryption")]
+pub(super) use stream::decrypt;
 
 /// The start of every age file.
 const MAGIC: &[u8] = b"age-encryption.org/";

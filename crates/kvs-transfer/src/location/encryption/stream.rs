@@ -12,22 +12,8 @@ use parking_lot::Mutex;
 use super::KeyFile;
 use super::key_name::{KeyName, Named};
 use super::keys::Keys;
+use super::size::{CHUNK_BYTES, HEADER_BYTES_MAX, size_of_tags};
 use crate::location::Payload;
-
-/// The format adds a tag to each chunk of this size. An empty payload has one chunk.
-const CHUNK_BYTES: usize = 64 << 10;
-const TAG_BYTES: u64 = 16;
-/// The maximum size of a header, which the library doesn't limit. Ours has under 2 KiB.
-const HEADER_BYTES_MAX: u64 = 32 << 10;
-
-/// Returns an upper bound for the size of an encrypted object.
-pub(in crate::location) fn encrypted_size_max(plain_size: u64) -> u64 {
-    plain_size.saturating_add(HEADER_BYTES_MAX + size_of_tags(plain_size))
-}
-
-fn size_of_tags(plain_size: u64) -> u64 {
-    plain_size.div_ceil(CHUNK_BYTES as u64).max(1) * TAG_BYTES
-}
 
 impl KeyFile {
     /// Returns a payload that encrypts `plain` to the first key while it is read.

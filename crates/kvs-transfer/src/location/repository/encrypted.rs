@@ -129,6 +129,7 @@ impl Storage for Encrypted {
 }
 
 #[cfg(test)]
+#[cfg(feature = "encryption")]
 mod tests {
     use std::fs;
     use std::future::pending;
