@@ -1,4 +1,4 @@
-//! `cargo xtask demo`: builds and runs the demo from a fresh checkout.
+//! `cargo xtask demo` and `cargo xtask try`: build and run the demo from a fresh checkout.
 
 use std::ffi::{OsStr, OsString};
 use std::process::Command;
@@ -21,6 +21,27 @@ const NOTICE: &str = "\
 The demo runs on fjall, which is pure Rust. The first run takes under 3 minutes on two cores.
 With --backend rocksdb it runs on RocksDB.";
 
+/// Selects a server without C++, whose dependencies the tests reuse.
+pub(crate) const SERVER: [&str; 4] = [
+    "-pkvs-server",
+    "-pxtask",
+    "--no-default-features",
+    "--features=fjall,search,server,like-tests",
+];
+
+const BEFORE_SERVER_BUILD: &str = "\
+Building a server that needs no C++. The first build takes about 7 minutes on two cores.";
+
+const UNOPTIMIZED: &str = "
+This build is not optimized, and is many times slower than an installed server. Don't measure it or deploy it.
+The README's section \"Install\" shows how to get an optimized one.
+";
+
+/// Starts a server with the demo's data.
+pub(crate) fn serve(args: Vec<OsString>) -> Result {
+    run(["--serve".into()].into_iter().chain(args).collect())
+}
+
 /// Builds the smallest binary that has the requested backend and flags, and runs its demo.
 pub(crate) fn run(args: Vec<OsString>) -> Result {
     let (backend, args) = split(args)?;
@@ -30,22 +51,24 @@ pub(crate) fn run(args: Vec<OsString>) -> Result {
         kvs.arg("demo");
         Ok(kvs)
     };
-    let on_fjall =
-        |features| kvs(&["-p", "kvs-server", "--no-default-features", "--features", features]);
+    let starts_node = args.iter().any(|arg| arg == "--serve" || arg == "--live");
     let mut demo = if backend == Some(Backend::Rocksdb) {
         setup::ready(&metadata, setup::Build::Any)?;
         kvs(&["-p", "kvs-server"])?
-    } else if args.iter().any(|arg| arg == "--live") {
-        // The server takes twice as long to build, and only the live demo needs it.
-        on_fjall("fjall,server")?
+    } else if starts_node {
+        eprintln!("{BEFORE_SERVER_BUILD}");
+        kvs(&SERVER)?
     } else if needs_command_line(&args) {
-        on_fjall("fjall")?
+        kvs(&["-p", "kvs-server", "--no-default-features", "--features", "fjall"])?
     } else {
         if backend.is_none() {
             eprintln!("{NOTICE}");
         }
         Command::new(metadata.build(Profile::Dev, "kvs-demo", &SMALL)?)
     };
+    if starts_node {
+        eprintln!("{UNOPTIMIZED}");
+    }
     let backend = backend.unwrap_or(Backend::Fjall).name();
     sh::hand_over_to(demo.args(["--backend", backend]).args(args))
 }
@@ -86,7 +109,10 @@ fn split(args: Vec<OsString>) -> Result<(Option<Backend>, Vec<OsString>)> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
+    use crate::cargo::cargo;
 
     #[test]
     fn the_backend_is_found_anywhere_and_the_rest_passes_through() {
@@ -117,6 +143,26 @@ mod tests {
             let args: Vec<_> = given.split_whitespace().map(OsString::from).collect();
             assert_eq!(needs_command_line(&args), expected, "{given}");
         }
+    }
+
+    /// Returns the third-party packages of a build, each with its features.
+    fn dependencies(selection: &[&str]) -> BTreeSet<String> {
+        let tree = ["tree", "--prefix=none", "--format={p} {f}"];
+        let tree = sh::read(cargo(tree).args(selection)).unwrap();
+        let is_ours = |line: &&str| line.starts_with("kvs") || line.starts_with("xtask");
+        let lines = tree.lines().filter(|line| !is_ours(line));
+        lines.map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    }
+
+    #[test]
+    fn the_tests_reuse_the_dependencies_of_the_server() {
+        let of_tests = dependencies(&["--workspace", "--all-features"]);
+        let of_server = dependencies(&[&SERVER[..], &["--edges=normal,build"]].concat());
+        let differing = Vec::from_iter(of_server.difference(&of_tests));
+        assert!(
+            differing.is_empty(),
+            "add the crates that change these features to `like-tests`: {differing:#?}"
+        );
     }
 
     #[test]

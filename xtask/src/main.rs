@@ -3,6 +3,7 @@
 //! | command | purpose |
 //! |---|---|
 //! | `setup` | compiles RocksDB, once per machine |
+//! | `try` | starts an unoptimized server with the demo's data, without C++ |
 //! | `demo` | builds and runs the demo, on RocksDB or without C++ |
 //! | `cluster` | starts a local cluster, injects faults and stops it |
 //! | `test` | runs a tier of the tests, or those of one crate |
@@ -53,6 +54,10 @@ struct Cli {
 enum Task {
     /// Compile RocksDB (once per machine), and install the tools that it needs.
     Setup,
+    /// Start a server to try, with the web console and the demo's data. It is not optimized, and needs no C++.
+    ///
+    /// Runs `kvs demo --serve`, and takes its flags, such as --http-addr and --resp-addr.
+    Try(PassThrough),
     /// Run the demo. Takes `--backend rocksdb|fjall`; other arguments are those of `kvs demo`.
     ///
     /// The demo's flags are --team, --division, --season, --data-dir and --json. Other flags, such as --file and --live,
@@ -112,6 +117,7 @@ struct PassThrough {
 fn main() -> ExitCode {
     let outcome = match Cli::parse_from(arguments()).task {
         Task::Setup => setup::run(),
+        Task::Try(PassThrough { args }) => demo::serve(args),
         Task::Demo(PassThrough { args }) => demo::run(args),
         Task::Cluster { cluster } => cluster::run(cluster),
         Task::Test(PassThrough { args }) => test::run(&args),

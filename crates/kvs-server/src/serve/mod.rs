@@ -61,7 +61,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Serialize)]
 pub(crate) struct Addresses {
     pub(crate) http: SocketAddr,
-    resp: SocketAddr,
+    pub(crate) resp: SocketAddr,
     rpc: SocketAddr,
 }
 

@@ -52,11 +52,13 @@ impl FromArgMatches for ServeOptions {
 }
 
 impl ServeOptions {
-    /// Returns the options of a node whose only fixed port is the HTTP port.
-    pub(crate) fn for_demo(http_addr: Option<Listen>) -> Result<Self> {
-        let any_port = ["rpc", "resp"].map(|port| format!("--{port}-addr=127.0.0.1:0"));
-        let http = http_addr.map(|Listen(address)| format!("--http-addr={address}"));
-        let options = parse(any_port.into_iter().chain(http).collect());
+    /// Returns the options of a node without peers. A missing address stands for that of `kvs serve`.
+    pub(crate) fn for_demo(http: Option<Listen>, resp: Option<Listen>) -> Result<Self> {
+        let ports = [("rpc", Some(Listen::ANY_PORT)), ("http", http), ("resp", resp)];
+        let flag = |(port, address): (&str, Option<Listen>)| {
+            address.map(|Listen(address)| format!("--{port}-addr={address}"))
+        };
+        let options = parse(ports.into_iter().filter_map(flag).collect());
         options.and_then(|matches| Self::from_arg_matches(&matches)).map_err(invalid)
     }
 

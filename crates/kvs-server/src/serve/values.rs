@@ -1,6 +1,6 @@
 //! Parsers for option values with their own syntax.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -25,6 +25,11 @@ pub(super) fn redis_strings() -> impl TypedValueParser<Value = RedisStrings> {
 /// A listen address: an IP address or `localhost`, and a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Listen(pub(crate) SocketAddr);
+
+impl Listen {
+    /// A free port on loopback.
+    pub(crate) const ANY_PORT: Self = Self(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0));
+}
 
 impl FromStr for Listen {
     type Err = String;

@@ -22,10 +22,15 @@ pub(crate) struct DemoArgs {
     #[arg(long, value_name = "PATH", value_parser = paths::parser())]
     pub(crate) file: Option<PathBuf>,
 
+    /// Load the matches into a node that keeps running, with the web console and the Redis port
+    #[cfg(feature = "server")]
+    #[arg(long, group = "node")]
+    pub(crate) serve: bool,
+
     /// Replay a season on a new node, or on the cluster in --connect, and print the address of a page that shows it
     /// live
     #[cfg(feature = "server")]
-    #[arg(long, conflicts_with = "team")]
+    #[arg(long, group = "node", conflicts_with = "team")]
     pub(crate) live: bool,
 
     /// Time between two results of the live demo [default: 400ms]
@@ -33,8 +38,13 @@ pub(crate) struct DemoArgs {
     #[arg(long, requires = "live", value_name = "TIME")]
     pub(crate) pace: Option<Period>,
 
-    /// Listen address for the page of the live demo [default: 127.0.0.1:8343]
+    /// Listen address for HTTP, with --serve or --live [default: 127.0.0.1:8343]
     #[cfg(feature = "server")]
-    #[arg(long, requires = "live", value_name = "ADDRESS")]
+    #[arg(long, requires = "node", value_name = "ADDRESS")]
     pub(crate) http_addr: Option<Listen>,
+
+    /// Listen address for the Redis protocol, with --serve [default: 127.0.0.1:6380]
+    #[cfg(feature = "server")]
+    #[arg(long, requires = "node", conflicts_with = "live", value_name = "ADDRESS")]
+    pub(crate) resp_addr: Option<Listen>,
 }

@@ -312,7 +312,9 @@ impl Command {
                 Supports::Server
             }
             #[cfg(feature = "server")]
-            Self::Ring(RingCommand::RecoverVoters { .. }) | Self::Serve(_) => Supports::Embedded,
+            Self::Demo(DemoArgs { serve: true, .. })
+            | Self::Ring(RingCommand::RecoverVoters { .. })
+            | Self::Serve(_) => Supports::Embedded,
             #[cfg(feature = "server")]
             Self::Dump(
                 DumpCommand::Status

@@ -2,22 +2,24 @@
 //!
 //! - [`file`]: parses and validates a file of matches.
 //! - `index`: builds `matches`, a full-text index of all matches.
+//! - `node`: `--serve` and `--live`, which start a node.
 
 mod file;
 #[cfg(feature = "search")]
 mod index;
+#[cfg(feature = "server")]
+mod node;
 
 use std::path::Path;
 
-use kvs_demo::Matches;
+use kvs::Kvs;
+use kvs_demo::{Matches, Query};
 use kvs_frontend::error::Result;
 use kvs_terminal::Output;
 
 use crate::cli::args::DemoArgs;
 use crate::cli::input;
 use crate::cli::target::Target;
-#[cfg(feature = "server")]
-use crate::serve;
 
 /// Reads the matches in `file`, or the built-in ones.
 pub(crate) fn matches(file: Option<&Path>) -> Result<Matches> {
@@ -29,32 +31,23 @@ pub(crate) fn matches(file: Option<&Path>) -> Result<Matches> {
     }
 }
 
-/// Loads the matches and prints the example queries.
+/// Runs the demo that `args` select.
 pub(crate) async fn run(args: DemoArgs, target: Target, out: &mut Output) -> Result {
     let file = matches(args.file.as_deref())?;
     #[cfg(feature = "server")]
     if args.live {
-        return live(args, file, target, out).await;
+        return node::live(args, file, target, out).await;
+    } else if args.serve {
+        return node::serve(args, file, target, out).await;
     }
     let kvs = target.for_demo().open_or_create().await?;
-    let loaded = kvs_demo::load(kvs.entities(), &file, out.is_json()).await?;
-    #[cfg(feature = "search")]
-    index::index(&kvs, &file, loaded.new_matches() > 0, out.is_json()).await?;
-    kvs_demo::report(&loaded, &args.query, kvs.entities(), out).await
+    load_and_report(&kvs, &file, &args.query, out).await
 }
 
-/// Replays a season over and over, on a node in this process or on the cluster in `--connect`.
-#[cfg(feature = "server")]
-async fn live(args: DemoArgs, file: Matches, target: Target, out: &mut Output) -> Result {
-    let replay = kvs_demo::Replay::of(&args.query, args.pace.map(|pace| pace.0), file)?;
-    if !target.connect.is_empty() {
-        let kvs = target.open().await?;
-        return replay.repeat(&kvs, "/demo on the HTTP port of any node", out).await;
-    }
-    let options = serve::ServeOptions::for_demo(args.http_addr)?;
-    let store = target.store.for_demo("live-");
-    serve::run_with(options, store, serve::FILTER_QUIET, async |kvs, addresses| {
-        replay.repeat(kvs, &format!("http://{}/demo", addresses.http), out).await
-    })
-    .await
+/// Loads the matches and prints the example queries.
+async fn load_and_report(kvs: &Kvs, file: &Matches, query: &Query, out: &mut Output) -> Result {
+    let loaded = kvs_demo::load(kvs.entities(), file, out.is_json()).await?;
+    #[cfg(feature = "search")]
+    index::index(kvs, file, loaded.new_matches() > 0, out.is_json()).await?;
+    kvs_demo::report(&loaded, query, kvs.entities(), out).await
 }

@@ -3,6 +3,7 @@
 mod files;
 mod football;
 mod killed;
+mod serve;
 
 use serde_json::{Value, json};
 
