@@ -92,9 +92,6 @@ impl Args {
         if words.is_empty() {
             words.push("--workspace");
         }
-        if self.tiers == Tiers::First {
-            words.extend(tiers::SECOND_PACKAGES.iter().flat_map(|package| ["--exclude", package]));
-        }
         words.push("--all-features");
         words
     }
@@ -103,8 +100,9 @@ impl Args {
     fn build(&self, profile_flag: &'static str) -> Vec<&str> {
         let mut words = self.packages();
         match self.tiers {
-            // Leaves out the examples and the doctests.
-            Tiers::First => words.push("--tests"),
+            Tiers::First => {
+                words.extend(tiers::FIRST_BINARIES.iter().flat_map(|name| ["--test", name]));
+            }
             Tiers::Second | Tiers::FirstTwo => {}
             Tiers::All if self.has_own_profile() => {}
             Tiers::All => words.extend([profile_flag, self.profile().name()]),

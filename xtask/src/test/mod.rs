@@ -21,9 +21,9 @@ use skips::SkipLog;
 use tiers::Tiers;
 
 const NOTICE: &str = "\
-Running the first tier of the tests. The first run takes about 30 minutes on two cores, of which 18 are the build,
+Running the first tier of the tests. The first run takes about 15 minutes on two cores, less after `cargo xtask try`,
 and longer without cargo-nextest and micromamba.
---all adds the slower tests, and -p CRATE builds and tests one crate.";
+--all adds the other tests, and -p CRATE builds and tests one crate.";
 
 /// Runs the tests. The second tier also has the doctests, the examples and the clients' tests, unless there are arguments
 /// for cargo. Only a failed setup or build stops the run.
@@ -71,6 +71,9 @@ pub(crate) fn run(args: &[OsString]) -> Result {
     }
     phases.print();
     let skipped = skips.report(args.expected_skips.as_deref());
+    if args.tiers == Tiers::First {
+        eprintln!("{}", tiers::LEFT_OUT);
+    }
     phases.outcome().and(skipped)
 }
 

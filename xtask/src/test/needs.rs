@@ -17,14 +17,13 @@ const SEEDS: [&str; 2] = ["PROPTEST_RNG_SEED", "BOLERO_RANDOM_SEED"];
 /// Environment variables for the tests.
 pub(super) type Variables = Vec<(&'static str, PathBuf)>;
 
-/// A program or library without which some tests are skipped.
+/// A program or library without which some tests are skipped. The first tier needs none.
 struct Tool {
     name: &'static str,
     /// The environment variable that tells the tests where it is.
     variable: &'static str,
     /// The crates whose tests use it.
     packages: &'static [&'static str],
-    is_in_first_tier: bool,
     install: fn(&Metadata) -> Result<PathBuf>,
 }
 
@@ -33,43 +32,37 @@ const TOOLS: [Tool; 5] = [
         name: "Redis",
         variable: redis::SERVER_VARIABLE,
         packages: &["kvs-redis", "kvs-server"],
-        is_in_first_tier: true,
         install: redis::ready,
     },
     Tool {
         name: "the client libraries",
         variable: libraries::DIR_VARIABLE,
         packages: &["kvs-server"],
-        is_in_first_tier: false,
         install: libraries::ready,
     },
     Tool {
         name: "SeaweedFS",
         variable: SEAWEEDFS.variable,
         packages: &["kvs-server"],
-        is_in_first_tier: false,
         install: |metadata| SEAWEEDFS.ready(metadata),
     },
     Tool {
         name: "nginx",
         variable: NGINX.variable,
         packages: &["kvs-http"],
-        is_in_first_tier: false,
         install: |metadata| NGINX.ready(metadata),
     },
     Tool {
         name: "the packaging tools",
         variable: packaging::PATH_VARIABLE,
         packages: &["kvs-server"],
-        is_in_first_tier: false,
         install: packaging::ready,
     },
 ];
 
 impl Tool {
     fn is_needed(&self, args: &Args) -> bool {
-        (self.is_in_first_tier || args.tiers != Tiers::First)
-            && self.packages.iter().any(|package| args.selects(package))
+        args.tiers != Tiers::First && self.packages.iter().any(|package| args.selects(package))
     }
 }
 
@@ -117,7 +110,7 @@ mod tests {
         for (given, rocksdb, tools) in [
             ("-p kvs-sort", false, &[][..]),
             ("-p kvs-core", true, &[]),
-            ("--expect-skips none", true, &["Redis"]),
+            ("--expect-skips none", true, &[]),
             ("-p kvs-http -p kvs-core", true, &["nginx"]),
         ] {
             let args = Args::parse(&Vec::from_iter(given.split(' ').map(Into::into))).unwrap();

@@ -1,12 +1,20 @@
 //! The three tiers of tests.
 //!
-//! A test is in the first tier unless `.config/second-tier.txt` lists it, and in the third if it has `#[ignore]`.
+//! The first tier has the tests of [`FIRST_BINARIES`], except those that `.config/second-tier.txt` lists. Tests with
+//! `#[ignore]` are in the third tier, and all others in the second.
 
 use crate::sh::{Error, Result};
 
-/// Crates that only the second tier builds. Leaving them out must not change the features of any other crate, or the
-/// second tier would build everything again.
-pub(super) const SECOND_PACKAGES: [&str; 2] = ["kvs-bench", "kvs-model"];
+/// The only test binaries that the first tier builds. They are integration tests, because unit tests compile their whole
+/// crate a second time.
+pub(super) const FIRST_BINARIES: [&str; 9] =
+    ["across", "cli", "cluster", "consistency", "feed", "node", "search", "sharding", "sort"];
+
+/// The last lines of a run of the first tier.
+pub(super) const LEFT_OUT: &str = "
+This was the first tier: integration tests of the core crates, and real nodes on RocksDB with both ports.
+It left out the unit tests, the simulation, the model checker, upgrades, the optional engines, slow tests, doctests,
+examples, and the tests that need a browser or client libraries. `cargo xtask test --rest` runs those.";
 
 const LIST_PATH: &str = ".config/second-tier.txt";
 const LIST: &str = include_str!("../../../.config/second-tier.txt");
@@ -27,10 +35,12 @@ pub(super) enum Tiers {
 impl Tiers {
     /// Returns the argument of nextest that selects these tiers, if they need one.
     pub(super) fn filterset(self) -> Option<String> {
-        let packages = SECOND_PACKAGES.iter().map(|package| format!("package({package})"));
-        let tests = entries(LIST)
-            .map(|(binary, prefix)| format!("binary_id({binary}) & test(/^{prefix}/)"));
-        let second = Vec::from_iter(packages.chain(tests)).join(" | ");
+        let others = format!("not binary(/^({})$/)", FIRST_BINARIES.join("|"));
+        let tests = entries(LIST).map(|(binary, part)| {
+            let anchor = if matches_anywhere(part) { "" } else { "^" };
+            format!("binary_id({binary}) & test(/{anchor}{part}/)")
+        });
+        let second = Vec::from_iter([others].into_iter().chain(tests)).join(" | ");
         match self {
             Self::First => Some(format!("--filterset=not ({second})")),
             Self::Second => Some(format!("--filterset={second}")),
@@ -42,14 +52,19 @@ impl Tiers {
     /// first tier may skip a few more tests, and the second tier includes the first.
     pub(super) fn for_harness(self) -> Vec<&'static str> {
         match self {
-            Self::First => entries(LIST).flat_map(|(_, prefix)| ["--skip", prefix]).collect(),
+            Self::First => entries(LIST).flat_map(|(_, part)| ["--skip", part]).collect(),
             Self::Second | Self::FirstTwo => Vec::new(),
             Self::All => vec!["--include-ignored"],
         }
     }
 }
 
-/// Returns the binary and the name prefix of each entry of a list.
+/// Returns whether an entry may be any part of a test's name, instead of its start.
+fn matches_anywhere(part: &str) -> bool {
+    part.starts_with("::")
+}
+
+/// Returns the binary and the part of a name in each entry of a list.
 fn entries(list: &str) -> impl Iterator<Item = (&str, &str)> {
     let mut binary = "";
     let lines = list.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
@@ -71,10 +86,12 @@ pub(super) fn check_list(tests: &[(&str, &str)]) -> Result {
 }
 
 fn stale_entries<'a>(list: &'a str, tests: &[(&str, &str)]) -> Vec<&'a str> {
-    let exists = |(binary, prefix): &(&str, &str)| {
-        tests.iter().any(|(its_binary, name)| its_binary == binary && name.starts_with(prefix))
+    let exists = |(binary, part): &(&str, &str)| {
+        let matches =
+            |name: &str| name.find(part).is_some_and(|at| at == 0 || matches_anywhere(part));
+        tests.iter().any(|(its_binary, name)| its_binary == binary && matches(name))
     };
-    entries(list).filter(|entry| !exists(entry)).map(|(_, prefix)| prefix).collect()
+    entries(list).filter(|entry| !exists(entry)).map(|(_, part)| part).collect()
 }
 
 #[cfg(test)]
@@ -83,8 +100,8 @@ mod tests {
 
     #[test]
     fn an_entry_must_match_a_test_of_its_binary() {
-        let list = "# slow\n[a]\nm::\nrenamed\n\n[a::b]\nslow\nm::one\n";
+        let list = "# slow\n[a]\nm::\n::one\none\nrenamed\n\n[a::b]\nslow\nm::one\n";
         let tests = [("a", "m::one"), ("a::b", "slow_test")];
-        assert_eq!(stale_entries(list, &tests), ["renamed", "m::one"]);
+        assert_eq!(stale_entries(list, &tests), ["one", "renamed", "m::one"]);
     }
 }
