@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::env;
 use std::ffi::OsStr;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -119,9 +120,17 @@ impl Metadata {
 
     /// Builds the binary `name` and returns its path. `args` select packages and features.
     pub(crate) fn build(&self, profile: Profile, name: &str, args: &[&str]) -> Result<PathBuf> {
+        let _lock = self.lock_program(profile, name)?;
         let build = cargo(["build", "--profile", profile.name(), "--bin", name]);
         sh::run(without_incremental(build).args(args))?;
         Ok(self.program(profile, name))
+    }
+
+    /// Keeps other tasks from replacing the binary `name` with one that has other features.
+    pub(crate) fn lock_program(&self, profile: Profile, name: &str) -> Result<File> {
+        let dir = self.target_directory.join(profile.dir());
+        fs::create_dir_all(&dir).map_err(|e| Error::at(&dir, e))?;
+        sh::lock(&self.program(profile, name))
     }
 
     /// Returns the path of the binary `name`.

@@ -1,6 +1,7 @@
 //! Runs other programs. Each command is printed before it runs, and named in its error.
 
 use std::fmt::{Display, Write as _};
+use std::fs::File;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
@@ -66,6 +67,17 @@ pub(crate) fn read(command: &mut Command) -> Result<String> {
     }
     String::from_utf8(output.stdout)
         .map_err(|e| Error::Message(format!("`{}` printed invalid UTF-8: {e}", shown(command))))
+}
+
+/// Waits until no other task has locked `path`, and locks it until the returned file is dropped.
+pub(crate) fn lock(path: &Path) -> Result<File> {
+    let failed = |e: std::io::Error| Error::at(path, e);
+    let lock = File::create(path.with_added_extension("lock")).map_err(failed)?;
+    if lock.try_lock().is_err() {
+        eprintln!("another command is using {}; waiting for it", path.display());
+        lock.lock().map_err(failed)?;
+    }
+    Ok(lock)
 }
 
 fn announce_and_run(command: &mut Command) -> Result<ExitStatus> {

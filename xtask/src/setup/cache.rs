@@ -1,12 +1,12 @@
 //! The directory that keeps slow builds for all checkouts of this machine.
 
 use std::env;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::cargo::Metadata;
-use crate::sh::{Error, Result};
+use crate::sh::{self, Error, Result};
 
 /// The project's subdirectory of the user's cache directory.
 pub(super) const NAME: &str = "kvs-build";
@@ -25,13 +25,8 @@ pub(crate) fn fill(dir: &Path, last: &str, create: impl FnOnce() -> Result) -> R
     if dir.join(last).is_file() {
         return Ok(());
     }
-    let failed = |e: io::Error| Error::at(dir, e);
-    fs::create_dir_all(dir).map_err(failed)?;
-    let lock = File::create(dir.with_added_extension("lock")).map_err(failed)?;
-    if lock.try_lock().is_err() {
-        eprintln!("another command is creating {}; waiting for it", dir.display());
-        lock.lock().map_err(failed)?;
-    }
+    fs::create_dir_all(dir).map_err(|e| Error::at(dir, e))?;
+    let _lock = sh::lock(dir)?;
     if dir.join(last).is_file() { Ok(()) } else { create() }
 }
 

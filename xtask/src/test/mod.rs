@@ -34,6 +34,8 @@ pub(crate) fn run(args: &[OsString]) -> Result {
     }
     let has_extras = args.is_full_run() && args.tiers != Tiers::First;
     let metadata = Metadata::load()?;
+    let runs_kvs = args.selects("kvs-server");
+    let _lock = runs_kvs.then(|| metadata.lock_program(args.profile(), "kvs")).transpose()?;
     let skips = SkipLog::create(&metadata.target_directory)?;
     let mut phases = Phases::default();
     let mut variables = phases.require("setup", || needs::install(&metadata, &args))?;
