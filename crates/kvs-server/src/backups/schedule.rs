@@ -170,7 +170,8 @@ impl BackupSchedule {
     /// Encrypts archives and segments in the [age](https://age-encryption.org) format. Archives are then named `….zip.age`.
     ///
     /// `path` is an identity file from `kvs dump keygen` or `age-keygen`. Its first key encrypts, and all its keys decrypt. It is
-    /// checked when the server starts, and read again for each use, so a rotation needs no restart.
+    /// checked when the server starts, and read again for each use, so a rotation needs no restart. Without the feature
+    /// `encryption`, the server refuses it.
     ///
     /// ```
     /// let schedule = kvs_server::BackupSchedule::to("s3://backups/kvs")?.key_file("/etc/kvs/backup.key");

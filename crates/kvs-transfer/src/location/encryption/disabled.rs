@@ -39,3 +39,17 @@ pub(in crate::location) fn decrypt(
 ) -> io::Result<()> {
     Err(io::Error::new(ErrorKind::PermissionDenied, PROBLEM))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_use_of_a_key_is_refused() {
+        let keys = KeyFile::new("backup.key".into());
+        assert!(keys.check().is_err() && KeyFile::generate(Path::new("backup.key")).is_err());
+        assert!(keys.encrypt(Payload::from(b"plain".to_vec())).is_err());
+        let refused = decrypt(Some(&keys), io::empty(), &mut io::sink()).unwrap_err();
+        assert_eq!(refused.kind(), ErrorKind::PermissionDenied);
+    }
+}

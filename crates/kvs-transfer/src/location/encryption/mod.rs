@@ -7,7 +7,7 @@
 //! - `key_name`: says in the header which key an object needs. `size`: what the format adds to an object.
 //! - `disabled`: refuses every key, in a build without the `encryption` feature.
 
-#[cfg(not(feature = "encryption"))]
+#[cfg(any(test, not(feature = "encryption")))]
 mod disabled;
 #[cfg(feature = "encryption")]
 mod key_file;
