@@ -30,12 +30,7 @@ pub(crate) const SERVER: [&str; 4] = [
 ];
 
 const BEFORE_SERVER_BUILD: &str = "\
-Building a server that needs no C++. The first build takes about 7 minutes on two cores.";
-
-const UNOPTIMIZED: &str = "
-This build is not optimized, and is many times slower than an installed server. Don't measure it or deploy it.
-The README's section \"Install\" shows how to get an optimized one.
-";
+This server needs no C++. Its first build takes about 7 minutes on two cores.";
 
 /// Starts a server with the demo's data.
 pub(crate) fn serve(args: Vec<OsString>) -> Result {
@@ -51,11 +46,10 @@ pub(crate) fn run(args: Vec<OsString>) -> Result {
         kvs.arg("demo");
         Ok(kvs)
     };
-    let starts_node = args.iter().any(|arg| arg == "--serve" || arg == "--live");
     let mut demo = if backend == Some(Backend::Rocksdb) {
         setup::ready(&metadata, setup::Build::Any)?;
         kvs(&["-p", "kvs-server"])?
-    } else if starts_node {
+    } else if args.iter().any(|arg| arg == "--serve" || arg == "--live") {
         eprintln!("{BEFORE_SERVER_BUILD}");
         kvs(&SERVER)?
     } else if needs_command_line(&args) {
@@ -66,9 +60,6 @@ pub(crate) fn run(args: Vec<OsString>) -> Result {
         }
         Command::new(metadata.build(Profile::Dev, "kvs-demo", &SMALL)?)
     };
-    if starts_node {
-        eprintln!("{UNOPTIMIZED}");
-    }
     let backend = backend.unwrap_or(Backend::Fjall).name();
     sh::hand_over_to(demo.args(["--backend", backend]).args(args))
 }

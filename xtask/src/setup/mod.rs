@@ -36,7 +36,7 @@ RocksDB needs libclang (with its headers) and a C++20 compiler. Install them wit
     macOS            xcode-select --install
 
 To use other locations, set LIBCLANG_PATH and CXX.
-`cargo xtask demo` needs none of this.";
+`cargo xtask try` needs none of this.";
 
 /// Searches `PATH` for a binary.
 pub(crate) fn find(name: &str) -> Option<PathBuf> {

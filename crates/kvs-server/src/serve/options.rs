@@ -52,7 +52,7 @@ impl FromArgMatches for ServeOptions {
 }
 
 impl ServeOptions {
-    /// Returns the options of a node without peers. A missing address stands for that of `kvs serve`.
+    /// Returns the options of a node without peers. A missing address defaults to that of `kvs serve`.
     pub(crate) fn for_demo(http: Option<Listen>, resp: Option<Listen>) -> Result<Self> {
         let ports = [("rpc", Some(Listen::ANY_PORT)), ("http", http), ("resp", resp)];
         let flag = |(port, address): (&str, Option<Listen>)| {

@@ -22,7 +22,7 @@ mod source;
 
 const NOTICE: &str = "\
 RocksDB is not compiled on this machine yet. Compiling it once takes about 9 minutes on two cores.
-`cargo xtask demo` works without it.";
+`cargo xtask try` works without it.";
 
 const FALLBACK_HINT: &str = "\
 RocksDB failed to compile; the next attempt starts from scratch. Set ROCKSDB_COMPILE=1 to let cargo

@@ -35,7 +35,7 @@ pub(crate) struct DemoArgs {
 
     /// Time between two results of the live demo [default: 400ms]
     #[cfg(feature = "server")]
-    #[arg(long, requires = "live", value_name = "TIME")]
+    #[arg(long, requires = "live", conflicts_with = "serve", value_name = "TIME")]
     pub(crate) pace: Option<Period>,
 
     /// Listen address for HTTP, with --serve or --live [default: 127.0.0.1:8343]

@@ -11,6 +11,9 @@ use crate::cli::args::DemoArgs;
 use crate::cli::target::Target;
 use crate::serve::{self, Addresses, FILTER_QUIET, Listen, ServeOptions};
 
+const UNOPTIMIZED: &str = "
+This build is not optimized, so don't measure or deploy it. The README shows how to install an optimized one.";
+
 /// Loads the matches into a node in this process, and serves them.
 pub(super) async fn serve(
     args: DemoArgs,
@@ -26,6 +29,9 @@ pub(super) async fn serve(
             "\nThe server is ready. Press Ctrl-C to stop it.\n  web console  http://{http}/\n  Redis port   {resp}"
         );
         out.line(text, &json!({ "type": "serving", "http": http, "resp": resp }))?;
+        if cfg!(debug_assertions) && !out.is_json() {
+            out.plain(UNOPTIMIZED)?;
+        }
         out.flush()?;
         pending().await
     })

@@ -64,6 +64,7 @@ fn flags_for_another_server_are_refused() {
     for (flags, reason) in [
         (&["--serve", "--connect", "127.0.0.1:1"][..], "cannot be used with --connect"),
         (&["--serve", "--live"], "cannot be used with"),
+        (&["--serve", "--pace", "1s"], "cannot be used with"),
         (&["--resp-addr", "127.0.0.1:0"], "--serve"),
     ] {
         assert_fails(&kvs_command(&["demo"]).args(flags).output().unwrap(), reason);
