@@ -167,7 +167,7 @@ function ignoreAbsent(error: unknown): undefined {
 }
 
 /** How a node states the outcome of one attempt. */
-const UNCHANGED = /[;:,.] nothing (?:was )?changed(?=$|[;:.])/gi;
+const UNCHANGED = /[;:,.] nothing (?:changed|was changed|was done)(?=$|[;:.])/gi;
 
 /** Returns the error of a whole call, whose last attempt failed with `cause`. */
 function finalError(cause: KvsError, { idempotencyKey, query }: Request, mayHaveChanged: boolean): KvsError {

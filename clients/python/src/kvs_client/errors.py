@@ -8,7 +8,7 @@ from .types import ErrorCode
 Outcome = Literal["not_applied", "unknown"]
 
 # A node states the outcome of one attempt. An error states that of the whole call.
-_UNCHANGED = re.compile(r"[;:,.] [Nn]othing (?:was )?changed(?=$|[;:.])")
+_UNCHANGED = re.compile(r"[;:,.] [Nn]othing (?:changed|was changed|was done)(?=$|[;:.])")
 
 
 class KvsError(Exception):
