@@ -40,8 +40,8 @@ public sealed record KvsClientOptions
     public TimeSpan AttemptTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// Converts your records, documents and feed values. By default, public properties and fields are stored, with names in
-    /// camel case.
+    /// Converts your records, documents and feed values. By default, names are in camel case. Public fields are always stored,
+    /// whatever <see cref="JsonSerializerOptions.IncludeFields"/> says; mark a field <c>[JsonIgnore]</c> to leave it out.
     /// </summary>
     public JsonSerializerOptions? JsonOptions { get; init; }
 

@@ -71,6 +71,17 @@ internal static class ClientTests
         Same((await feed.GetAsync(1))?.Value.Y, 2);
     }
 
+    public static async Task PublicFieldsAreStoredWithAnyJsonOptions()
+    {
+        JsonSerializerOptions json = new();
+        using var kvs = new KvsClient(Options() with { JsonOptions = json });
+        var feed = kvs.Feed<(int, string)>(Name());
+        await feed.AddAsync((1, "a"));
+        Same((await Store.Feed(Name()).GetAsync(1))?.Value, """{"Item1":1,"Item2":"a"}""");
+        Same((await feed.GetAsync(1))?.Value, (1, "a"));
+        That(!json.IncludeFields);
+    }
+
     public static async Task AWarningIsReportedOnce()
     {
         List<string> warnings = [];

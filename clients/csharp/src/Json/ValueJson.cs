@@ -9,8 +9,9 @@ internal sealed class ValueJson
 
     public ValueJson(JsonSerializerOptions? options)
     {
-        // Classes that are shared with a Unity game have public fields, which the serializer would silently drop.
-        _options = options is null ? new(JsonSerializerDefaults.Web) { IncludeFields = true } : new(options);
+        _options = options is null ? new(JsonSerializerDefaults.Web) : new(options);
+        // Tuples, and classes that are shared with a Unity game, have public fields, which the serializer would silently drop.
+        _options.IncludeFields = true;
         _options.Encoder ??= JavaScriptEncoder.UnsafeRelaxedJsonEscaping;
         _options.Converters.Add(new ValidStringConverter());
     }
