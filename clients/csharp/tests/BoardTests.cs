@@ -38,6 +38,22 @@ internal static class BoardTests
         Same((await board.ClearAsync(), await board.CountAsync()), (1, 0));
     }
 
+    public static async Task AnUnsignedScoreIsExact()
+    {
+        const ulong Odd = (1UL << 53) + 1;
+        var board = await Declared(Name(), Points);
+        await board.SetAsync("a", Odd);
+        Same((await board.GetAsync("a"))?.Score, List(Odd));
+        Same(List<Number>(Odd, (ulong)long.MaxValue), List(Odd, (ulong)long.MaxValue));
+        await Throws<OverflowException>(() => board.SetAsync("a", 1UL << 63));
+        await Throws<OverflowException>(() => Task.FromResult(Condition.AtLeast(ulong.MaxValue)));
+
+        // No other numeric type is ambiguous.
+        Number[] numbers = [(sbyte)1, (byte)1, (short)1, (ushort)1, 1, 1U, 1L, (nint)1, (nuint)1, 1F, 1D];
+        Score[] scores = [(sbyte)1, (byte)1, (short)1, (ushort)1, 1, 1U, 1L, (nint)1, (nuint)1, 1F, 1D];
+        That(numbers.All(it => it == 1) && scores.All(it => it == 1));
+    }
+
     public static async Task ARuleIsKeptUnlessItIsChangedOrRemoved()
     {
         var board = await Declared(Name(), Points with { Limit = 5 });

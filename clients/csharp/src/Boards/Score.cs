@@ -21,6 +21,21 @@ public sealed class Score : IReadOnlyList<Number>, IEquatable<Score>
     /// <summary>Creates a score of one integer.</summary>
     public static implicit operator Score(long value) => new(value);
 
+    /// <summary>Creates a score of one unsigned integer, which a double would round.</summary>
+    /// <exception cref="OverflowException">The value exceeds <see cref="long.MaxValue"/>.</exception>
+    public static implicit operator Score(ulong value) => checked((long)value);
+
+    // Without the next three, a narrower integer would be ambiguous between `long` and `ulong`.
+
+    /// <inheritdoc cref="op_Implicit(long)"/>
+    public static implicit operator Score(int value) => (long)value;
+
+    /// <inheritdoc cref="op_Implicit(long)"/>
+    public static implicit operator Score(uint value) => (long)value;
+
+    /// <inheritdoc cref="op_Implicit(long)"/>
+    public static implicit operator Score(ushort value) => (long)value;
+
     /// <summary>Creates a score of one double.</summary>
     public static implicit operator Score(double value) => new(value);
 

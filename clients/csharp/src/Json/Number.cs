@@ -24,6 +24,21 @@ public readonly struct Number : IEquatable<Number>, IComparable<Number>, IFormat
     /// <summary>Wraps an integer.</summary>
     public static implicit operator Number(long value) => new(value, null);
 
+    /// <summary>Wraps an unsigned integer, which a double would round.</summary>
+    /// <exception cref="OverflowException">The value exceeds <see cref="long.MaxValue"/>.</exception>
+    public static implicit operator Number(ulong value) => checked((long)value);
+
+    // Without the next three, a narrower integer would be ambiguous between `long` and `ulong`.
+
+    /// <inheritdoc cref="op_Implicit(long)"/>
+    public static implicit operator Number(int value) => (long)value;
+
+    /// <inheritdoc cref="op_Implicit(long)"/>
+    public static implicit operator Number(uint value) => (long)value;
+
+    /// <inheritdoc cref="op_Implicit(long)"/>
+    public static implicit operator Number(ushort value) => (long)value;
+
     /// <summary>Wraps a double.</summary>
     public static implicit operator Number(double value) =>
         double.IsInteger(value) && Math.Abs(value) <= ExactMax ? new((long)value, null) : new(0, value);
