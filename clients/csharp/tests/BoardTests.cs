@@ -38,6 +38,19 @@ internal static class BoardTests
         Same((await board.ClearAsync(), await board.CountAsync()), (1, 0));
     }
 
+    public static async Task ASeasonIsClosedByItsPeriod()
+    {
+        var league = await Declared(Name(), Points with { Periods = [BoardCycle.Season], Cohort = 2 });
+        await league.AddAsync("a", 1);
+        var cohort = await league.CohortAsync("a");
+        await league.CloseSeasonAsync(cohort.Period);
+        Same((await league.CohortAsync("a")).Period?.Season, 2);
+
+        var allTime = (await (await Declared(Name("all"), Points)).TopAsync()).Period;
+        await Throws<InvalidRequestException>(() => league.CloseSeasonAsync(allTime));
+        await Throws<InvalidRequestException>(() => league.CloseSeasonAsync(null));
+    }
+
     public static async Task AnUnsignedScoreIsExact()
     {
         const ulong Odd = (1UL << 53) + 1;

@@ -145,4 +145,12 @@ public sealed partial class Board
     /// <summary>Closes the open season, which must have this number, and opens the next.</summary>
     public Task<BoardPeriod> CloseSeasonAsync(long season, string? idempotencyKey = null, CancellationToken cancellationToken = default) =>
         _transport.CallAsync(Api.CloseSeason(Name, season, idempotencyKey), cancellationToken);
+
+    /// <summary>Closes the open season, which must be this period, and opens the next.</summary>
+    /// <exception cref="InvalidRequestException">The period is not a season, or is null, as in an undeclared league's cohort.</exception>
+    public Task<BoardPeriod> CloseSeasonAsync(
+        BoardPeriod? period, string? idempotencyKey = null, CancellationToken cancellationToken = default) =>
+        period?.Season is { } season
+            ? CloseSeasonAsync(season, idempotencyKey, cancellationToken)
+            : throw new InvalidRequestException($"the period to close must be a season, not {period?.Id ?? "null"}");
 }

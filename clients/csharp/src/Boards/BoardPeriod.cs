@@ -5,7 +5,7 @@ namespace Kvs.Client;
 
 public sealed partial record BoardPeriod
 {
-    /// <summary>The number that <see cref="Board.CloseSeasonAsync"/> takes. It is null unless the period is a season.</summary>
+    /// <summary>The number of the season, or null if the period is not a season.</summary>
     [JsonIgnore]
     public long? Season => Id.Split(':') is ["season", var number] ? long.Parse(number, CultureInfo.InvariantCulture) : null;
 }
