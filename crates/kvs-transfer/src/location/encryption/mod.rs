@@ -8,6 +8,7 @@
 //! - `disabled`: refuses every key, in a build without the `encryption` feature.
 
 #[cfg(any(test, not(feature = "encryption")))]
+#[cfg_attr(feature = "encryption", expect(unreachable_pub, reason = "only its test uses it"))]
 mod disabled;
 #[cfg(feature = "encryption")]
 mod key_file;
