@@ -136,20 +136,19 @@ mod tests {
         }
     }
 
-    /// Returns the third-party packages of a build, each with its features.
-    fn dependencies(selection: &[&str]) -> BTreeSet<String> {
-        let tree = ["tree", "--prefix=none", "--format={p} {f}"];
-        let tree = sh::read(cargo(tree).args(selection)).unwrap();
-        let is_ours = |line: &&str| line.starts_with("kvs") || line.starts_with("xtask");
-        let lines = tree.lines().filter(|line| !is_ours(line));
-        lines.map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
-    }
-
     #[test]
     fn the_tests_reuse_the_dependencies_of_the_server() {
-        let of_tests = dependencies(&["--workspace", "--all-features"]);
-        let of_server = dependencies(&[&SERVER[..], &["--edges=normal,build"]].concat());
-        let differing = Vec::from_iter(of_server.difference(&of_tests));
+        let trees = |selection: &[&str]| {
+            let tree = ["tree", "--prefix=none", "--format={p} {f}"];
+            sh::read(cargo(tree).args(selection)).unwrap().replace(" (*)", "")
+        };
+        let of_tests = trees(&["--workspace", "--all-features"]);
+        let selected = trees(&[&SERVER[..], &["--edges=normal,build"]].concat());
+        // The second tree is that of xtask, which is selected but not compiled.
+        let (of_server, _) = selected.split_once("\nxtask ").unwrap();
+        let third_party = of_server.lines().filter(|line| !line.starts_with("kvs"));
+        let differs = |line: &&str| of_tests.lines().all(|other| other != *line);
+        let differing = BTreeSet::from_iter(third_party.filter(differs));
         assert!(
             differing.is_empty(),
             "add the crates that change these features to `like-tests`: {differing:#?}"
