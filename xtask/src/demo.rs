@@ -30,7 +30,7 @@ pub(crate) const SERVER: [&str; 4] = [
 ];
 
 const BEFORE_SERVER_BUILD: &str = "\
-This server needs no C++. Its first build takes about 7 minutes on two cores.";
+This server needs no C++. Its first build takes about 8 minutes on two cores.";
 
 /// Starts a server with the demo's data.
 pub(crate) fn serve(args: Vec<OsString>) -> Result {
