@@ -12,11 +12,11 @@ pub(super) const FIRST_BINARIES: [&str; 9] =
 
 /// The last lines of a run of the first tier.
 pub(super) const LEFT_OUT: &str = "
-This was the first tier: integration tests of the core crates, and real nodes on RocksDB with both ports.
+This was the first tier: integration tests of the core crates, and real nodes on RocksDB with both ports and failovers.
 It left out:
 - all unit tests, which include the suites of the Redis and HTTP ports, and the facade's tests of archives and restores
 - the simulation, the model checker, upgrades and the optional engines
-- partitions, full disks, imports, and other slow tests of real nodes and the command line
+- partitions, full or hanging disks, backups, imports, and other slow tests of real nodes and the command line
 - doctests, examples, generated pages, and all that needs Redis, a browser or client libraries
 `cargo xtask test --rest` runs those.";
 
