@@ -50,12 +50,13 @@ fn the_examples_of_the_readme_work() {
 }
 
 #[test]
-fn the_console_and_the_matches_are_served_again_after_a_kill() {
+fn the_console_and_the_matches_are_served_and_writes_survive_a_kill() {
     let directory = TempDir::new().unwrap();
-    for _ in 0..2 {
+    for starts in 1..=2 {
         let server = start(directory.path());
         assert_contains(&get(server.http, "/"), &["200 OK", "text/html"]);
         assert_eq!(Raw::ask(server.resp, "FEED.LEN team/Ants"), ":1\r\n");
+        assert_eq!(Raw::ask(server.resp, "INCR starts"), format!(":{starts}\r\n"));
     }
 }
 
