@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures_util::TryStreamExt;
+use futures_util::stream::iter;
+use futures_util::{StreamExt, TryStreamExt};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Expiry;
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::{KeyRange, RowLayout};
 use kvs_core::env::spawn;
+use kvs_core::internal::remnant::Remnant;
 use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value};
 use kvs_macros::boxed;
 use tokio::runtime::Handle;
@@ -52,6 +54,22 @@ impl Executor {
     #[doc(hidden)]
     pub async fn build(&self, name: impl Into<Vec<u8>>) -> Result<Build> {
         Build::begin(&self.entity(name)).await
+    }
+
+    /// Adds a saved `remnant` to the name, beside any entity there. `pages` must have its rows, and may have others.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn load_remnant(
+        &self,
+        name: Vec<u8>,
+        remnant: &Remnant,
+        pages: BoxStream<'_, Vec<Row>>,
+    ) -> Result<()> {
+        let mut build = self.build(name).await?;
+        let header = vec![(header::CLUSTERING.to_vec(), remnant.header.0.clone())];
+        build.copy(iter([Ok(header)]).chain(pages).boxed()).await?;
+        build.is_swapped = true;
+        build.run(BuildCommand::Retire { id: build.id, deleted_ms: remnant.removed_ms() }).await
     }
 }
 

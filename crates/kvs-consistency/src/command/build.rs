@@ -14,7 +14,7 @@ use kvs_core::{Batch, DbaError, Op, Outcome, Result, Value};
 
 use super::key::not_deletable;
 use crate::protocol::BuildCommand;
-use crate::registry::remnants::keep_outbox;
+use crate::registry::remnants::{keep_outbox, keep_outbox_at};
 use crate::registry::{Command, DataType, Failure};
 use crate::reply::Answer;
 
@@ -52,6 +52,9 @@ impl BuildCommand {
                     step.rows.write(Batch::new().delete(Staged::key(id))).await?;
                 }
                 Self::Abort { id } => step.abort(step.build(id).await?).await?,
+                Self::Retire { id, deleted_ms } => {
+                    step.retire(step.build(id).await?, deleted_ms).await?;
+                }
                 Self::Fence { .. } | Self::Unfence { .. } => {
                     return Err(Failure::invalid_command(
                         "a fence begins outside a transaction, and ends in one",
@@ -181,18 +184,24 @@ impl Step<'_> {
         Ok(answer)
     }
 
+    /// Returns the header of the new value, and fails if it refers to other rows than the build's.
+    fn header_of(&self, build: &Staged) -> Result<Option<Vec<u8>>, Failure> {
+        let Some(Bytes(header)) = &build.header else { return Ok(None) };
+        let live = self.rows_of(header)?;
+        if !live.is_empty() && live != build.rows {
+            return Err(Failure::invalid_command("the header doesn't match the build's rows"));
+        }
+        Ok(Some(header.clone()))
+    }
+
     async fn swap(&self, build: Staged, expiry: Option<Expiry>) -> Result<(), Failure> {
         self.live_rows().await?;
         if let Some(old) = self.rows.header().await? {
             keep_outbox(&self.rows, &old, &*self.context.env.clock).await?;
         }
-        let Some(Bytes(mut new)) = build.header.clone() else {
+        let Some(mut new) = self.header_of(&build)? else {
             return Ok(lifecycle::delete(&self.rows).await?);
         };
-        let live = self.rows_of(&new)?;
-        if !live.is_empty() && live != build.rows {
-            return Err(Failure::invalid_command("the header doesn't match the build's rows"));
-        }
         if let Some(expiry) = expiry {
             let before_ms = self.rows.header().await?.as_deref().and_then(header::expires_at_ms);
             new = header::with_expiry(new, expiry.end_ms(before_ms, || self.now_ms));
@@ -206,6 +215,13 @@ impl Step<'_> {
             (data_type.after_copy)(self.context.clone()).await?;
         }
         Ok(())
+    }
+
+    async fn retire(&self, build: Staged, deleted_ms: u64) -> Result<(), Failure> {
+        if let Some(header) = self.header_of(&build)? {
+            keep_outbox_at(&self.rows, &header, || deleted_ms).await?;
+        }
+        Ok(self.rows.write(Batch::new().delete(Staged::key(build.id))).await?)
     }
 
     async fn abort(&self, build: Staged) -> Result<()> {

@@ -113,7 +113,9 @@ impl Command {
     pub(crate) fn since(&self) -> Since {
         match self {
             Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
-            Self::Replies(_) | Self::Key(KeyCommand::RedirectReply { .. }) => Since::Level5,
+            Self::Replies(_)
+            | Self::Key(KeyCommand::RedirectReply { .. })
+            | Self::Build(BuildCommand::Retire { .. }) => Since::Level5,
             command => command.operation_since().unwrap_or(Since::FirstRelease),
         }
     }

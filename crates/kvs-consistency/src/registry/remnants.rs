@@ -20,12 +20,21 @@ fn remnant(header: &[u8], removed_ms: u64) -> Result<Option<Remnant>> {
 
 /// Keeps the undelivered entries of the entity with this header. Call it before the entity is deleted or replaced.
 pub(crate) async fn keep_outbox(rows: &Rows, header: &[u8], clock: &dyn Clock) -> Result<()> {
+    keep_outbox_at(rows, header, || clock.agreed_ms()).await
+}
+
+/// Like [`keep_outbox`], for an entity that was deleted at the given time.
+pub(crate) async fn keep_outbox_at(
+    rows: &Rows,
+    header: &[u8],
+    deleted_ms: impl FnOnce() -> u64,
+) -> Result<()> {
     if DataType::with_outbox(header).is_none() {
         return Ok(());
     }
-    let now_ms = clock.agreed_ms();
-    let batch = match remnant(header, now_ms) {
-        Ok(Some(it)) => Remnant { deleted_ms: Some(now_ms), ..it }.put(Batch::new())?,
+    let deleted_ms = deleted_ms();
+    let batch = match remnant(header, deleted_ms) {
+        Ok(Some(it)) => Remnant { deleted_ms: Some(deleted_ms), ..it }.put(Batch::new())?,
         // An entity with a malformed header can be deleted too.
         _ => Remnant::key(header).into_iter().fold(Batch::new(), Batch::delete),
     };

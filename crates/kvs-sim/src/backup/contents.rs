@@ -12,6 +12,8 @@ use crate::probes::Probed;
 
 /// The start of the keys of a directory's extents, which its garbage markers follow.
 const EXTENTS: &[u8] = &[0x11];
+/// The feed that the finals of the workload `redis-closings` share.
+const FINALS: &[u8] = b"finals";
 
 /// The entities of all databases and the records, by a readable name.
 pub(crate) struct Contents(BTreeMap<String, Stored>);
@@ -62,10 +64,20 @@ impl Contents {
     }
 
     /// Like [`read`](Self::read), but has the contents of files instead of chunks, extents and garbage markers. A restore cleans up
-    /// those that deleted files and failed uploads have left behind.
+    /// those that deleted files and failed uploads have left behind. It also lists the closings of the finals, without their ids.
     pub(crate) async fn read_with_files(kvs: &Kvs) -> Probed<Self> {
         let mut all = Self::read(kvs).await?.filter(|name| !name.contains("kvs/chunk/"));
         let names: Vec<EntityName> = kvs.entities().all_databases().names("").try_collect().await?;
+        for EntityName { name, .. } in &names {
+            if let (database, FINALS) = Database::split(name) {
+                let feed = kvs.database(database).feed::<String>(FINALS);
+                let closings = feed.all(None).map_ok(|it| (it.value.into_bytes(), Vec::new()));
+                let mut rows: Vec<_> = closings.try_collect().await?;
+                rows.sort();
+                let key = format!("finals of database {database}");
+                all.0.insert(key, Stored { rows, expires_at_ms: None });
+            }
+        }
         for EntityName { name, .. } in names.into_iter().filter(|it| it.kind == "directory") {
             if let Some(directory) = all.0.get_mut(&format!("directory {}", name.escape_ascii())) {
                 directory.rows.retain(|(key, _)| key.as_slice() < EXTENTS);

@@ -94,7 +94,10 @@ impl Driver<'_> {
         let (expected, found) = (replay.contents()?, standby.contents()?);
         self.compare(CHECK, &expected, &found, |name| {
             // Each ring has closed the overdue periods, and delivered the pending closings, at its own time.
-            let has_timers = name.starts_with("board ") || name.ends_with("closings");
+            // The closings of the finals are still compared, in a list of their own.
+            let has_timers = name.starts_with("board ")
+                || name.ends_with("closings")
+                || name.ends_with("finals");
             // Under load, a base has records that the log doesn't have yet. The probe has checked them.
             let depends_on_base = name.starts_with("record ");
             !(name.contains(REFUSED_KEY) || is_early && (has_timers || depends_on_base))

@@ -2,76 +2,119 @@
 
 use std::sync::Arc;
 
-use kvs_core::entity::changelog;
+use futures_util::StreamExt;
+use kvs_core::entity::lifecycle::KeyRange;
+use kvs_core::entity::{changelog, header};
 use kvs_core::env::Clock;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
+use kvs_core::internal::remnant::Remnant;
 use kvs_core::internal::replies;
-use kvs_core::{BoxStream, Result, RowKind, StoredRow, stream};
+use kvs_core::{BoxStream, Result, RowKind, StoredRow, Value};
+use parking_lot::Mutex;
+
+use super::remnants::RemnantKeys;
 
 /// Filters `pages` to their live rows. Drops all rows of an expired entity, and leftover rows that have no header, except
-/// for their stored replies.
+/// for their stored replies. Adds the keys of the remnants that it drops to `remnants`.
 pub(super) fn live(
     pages: BoxStream<'static, Vec<StoredRow>>,
     clock: Arc<dyn Clock>,
+    remnants: Arc<Mutex<RemnantKeys>>,
 ) -> BoxStream<'static, Vec<StoredRow>> {
-    let rows = LiveRows::new(clock);
-    stream::pages((pages, rows), |(mut pages, mut rows)| {
-        Box::pin(async move {
-            let Some(page) = stream::next(&mut pages).await.transpose()? else {
-                return Ok((Vec::new(), None));
-            };
-            let mut live = Vec::with_capacity(page.len());
-            for row in page {
-                if rows.accepts_with_replies(&row)? {
-                    live.push(row);
-                }
+    let mut rows = LiveRows::new(clock);
+    Box::pin(pages.map(move |page| {
+        let mut live = Vec::new();
+        for row in page? {
+            match rows.classify(&row)? {
+                Class::Live | Class::Reply => live.push(row),
+                Class::Remnant => _ = remnants.lock().insert(row.key),
+                Class::RowOfRemnant | Class::Dead => {}
             }
-            Ok((vec![live], Some((pages, rows))))
-        })
-    })
+        }
+        Ok(live)
+    }))
 }
 
-/// A filter that rejects expired rows, entity rows without a live header, and change logs.
+#[derive(Clone, Copy, PartialEq)]
+enum Class {
+    /// A record or a row of an entity that hasn't expired.
+    Live,
+    /// A stored reply. It is live until its own expiry, with or without its entity.
+    Reply,
+    /// What a deleted or expired board has left to deliver its closings.
+    Remnant,
+    RowOfRemnant,
+    /// Anything else, including change logs.
+    Dead,
+}
+
+/// Tells live rows from others. An entity's rows must come in order.
 pub(super) struct LiveRows {
     clock: Arc<dyn Clock>,
     /// The time for all stored replies, so that none is separated from its index entry.
     started_ms: u64,
     /// The stored key of the last header, unless it has expired. It is the prefix of that entity's other keys.
     entity: Option<Vec<u8>>,
+    /// The value of that header, if it is a board's.
+    board: Option<Vec<u8>>,
+    /// The stored key ranges of the current name's remnants.
+    remnants: Vec<KeyRange>,
 }
 
 impl LiveRows {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { started_ms: clock.agreed_ms(), clock, entity: None }
+        Self { started_ms: clock.agreed_ms(), clock, entity: None, board: None, remnants: vec![] }
     }
 
-    /// Like [`accepts`](Self::accepts), but a stored reply is live until its own expiry, with or without its entity.
-    pub(super) fn accepts_with_replies(&mut self, row: &StoredRow) -> Result<bool> {
-        if !is_reply(&row.key) {
-            return self.accepts(row);
-        }
-        let (key, value) = (stored_key::decode(&row.key)?.1, Envelope::decode(&row.value)?.payload);
-        Ok(replies::are_carried(key.partition())
-            && !replies::is_expired(key.clustering(), value, self.started_ms))
-    }
-
-    /// Returns whether a row is live. An entity's header must come before its other rows.
+    /// Returns whether a row is a live record, or a part of a live entity's value.
     pub(super) fn accepts(&mut self, row: &StoredRow) -> Result<bool> {
-        let is_expired = Envelope::decode(&row.value)?.is_expired(|| self.clock.agreed_ms());
+        Ok(self.classify(row)? == Class::Live)
+    }
+
+    /// Returns whether a row belongs in an archive.
+    #[cfg(any(feature = "cluster", feature = "client"))]
+    pub(super) fn is_saved(&mut self, row: &StoredRow) -> Result<bool> {
+        Ok(self.classify(row)? != Class::Dead)
+    }
+
+    fn classify(&mut self, row: &StoredRow) -> Result<Class> {
+        let envelope = Envelope::decode(&row.value)?;
+        let (value, is_live) = (envelope.payload, !envelope.is_expired(|| self.clock.agreed_ms()));
+        let or_dead = |class, is_met| Ok(if is_met { class } else { Class::Dead });
         if RowKind::of(&row.key)? != RowKind::Entity {
-            return Ok(!is_expired);
+            return or_dead(Class::Live, is_live);
+        }
+        let name = || Ok::<_, kvs_core::DbaError>(stored_key::decode(&row.key)?.1);
+        let length = stored_key::partition_length(&row.key).unwrap_or(0);
+        let (entity, clustering) = row.key.split_at_checked(length).unwrap_or_default();
+        if is_reply(&row.key) {
+            let is_carried = replies::are_carried(name()?.partition());
+            let is_expired = replies::is_expired(clustering, value, self.started_ms);
+            return or_dead(Class::Reply, is_carried && !is_expired);
         }
         if is_header(&row.key) {
-            self.entity = (!is_expired).then(|| row.key.clone());
+            self.entity = is_live.then(|| row.key.clone());
+            self.board = header::is_kind(value, crate::board::TYPE).then(|| value.to_vec());
         }
-        Ok(match self.entity.as_ref().and_then(|header| row.key.strip_prefix(header.as_slice())) {
-            // An entity may share its partition with a change log.
-            Some([changelog::ROWS..=u8::MAX, ..]) => {
-                !changelog::is_name(stored_key::decode(&row.key)?.1.partition())
-            }
-            clustering => clustering.is_some(),
-        })
+        let has_header = self.entity.as_deref() == Some(entity);
+        self.remnants.retain(|range| range.start.starts_with(entity));
+        // A malformed remnant is garbage.
+        if Remnant::is_key(clustering)
+            && let Ok(remnant) = Remnant::from_bytes(value)
+            && !remnant.is_copy_of(self.board.as_deref().filter(|_| has_header))
+        {
+            let KeyRange { start, end } = &remnant.rows;
+            self.remnants.push([entity, start].concat()..[entity, end].concat());
+            return Ok(Class::Remnant);
+        }
+        if self.remnants.iter().any(|range| range.contains(&row.key)) {
+            return Ok(Class::RowOfRemnant);
+        }
+        // An entity may share its partition with a change log.
+        let is_of_log = clustering.first().is_some_and(|first| *first >= changelog::ROWS)
+            && changelog::is_name(name()?.partition());
+        or_dead(Class::Live, has_header && !is_of_log)
     }
 }
 

@@ -37,6 +37,7 @@ mod protocol;
 mod read;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod read_only;
+mod remnants;
 mod replies;
 mod restore;
 #[cfg(any(feature = "cluster", feature = "client"))]

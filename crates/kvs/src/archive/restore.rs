@@ -3,21 +3,25 @@
 //! 1. The archive is verified in full, which also yields the [`Plan`].
 //! 2. A replacing restore blocks a cluster's writes (`lock.rs`), and deletes the selected keys (`clear.rs`). Any other restore
 //!    drops the search indexes whose keys get other data (`index_keys.rs`).
-//! 3. The selected rows are loaded (`passes.rs`), and the search indexes that they outdate are emptied. Then writes resume.
+//! 3. The selected rows are loaded (`passes.rs`, `remnants.rs`), and the search indexes that they outdate are emptied. Then writes
+//!    resume.
 //! 4. The users are loaded or kept (`users.rs`). They come last, because they may lock out the client that is restoring.
 //! 5. The emptied indexes are rebuilt. If that fails, the next search does it.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use kvs_consistency::internal::StoredReplies;
 use kvs_core::entity::ledger;
 use kvs_core::{BoxStream, Database, Dba, DbaError, Key, RowKind, StoredRow};
 use kvs_macros::boxed;
+use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::live_rows::live;
 use super::plan::Plan;
 use super::read::ArchiveReader;
+use super::remnants::{self, RemnantKeys};
 use super::replies::load_embedded;
 use super::selection::{RestoreOptions, Selection};
 use super::users::{LoadUsers, RestoredUsers};
@@ -50,6 +54,13 @@ pub struct RestoreReport {
     /// A warning if the idempotency keys could not be restored, so that a retry may be dropped or count twice.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_warning: Option<&'static str>,
+}
+
+/// The input of step 3.
+struct Passes {
+    selected: Vec<Pages>,
+    /// All rows once more, unless the store refuses remnants. They need the same level and rights as stored replies.
+    for_remnants: Option<Pages>,
 }
 
 /// The result of step 3.
@@ -168,7 +179,9 @@ impl Kvs {
             store.drop_displaced_indexes(path, &plan).await?;
         }
 
-        let retry_warning = match Box::pin(StoredReplies::of(store.entities())).await? {
+        let replies = Box::pin(StoredReplies::of(store.entities())).await?;
+        let for_remnants = replies.is_some().then(|| archive.clone().pages(|_| {}));
+        let retry_warning = match replies {
             None => Some(REPLIES_REFUSED),
             Some(_) => (!archive.has_replies).then_some(REPLIES_MISSING),
         };
@@ -179,7 +192,8 @@ impl Kvs {
             true => passes::boards_last(archive, progress),
             false => vec![archive.pages(progress)],
         };
-        let passes = Vec::from_iter(passes.into_iter().map(|pages| plan.select(pages)));
+        let selected = Vec::from_iter(passes.into_iter().map(|pages| plan.select(pages)));
+        let passes = Passes { selected, for_remnants };
         let loaded = match options.replace {
             true => store.replace_with(path, &plan, passes).await?,
             false => store.load_selected(&plan, passes, false).await?,
@@ -230,7 +244,7 @@ impl Kvs {
 
     /// Deletes the selected keys, and loads those of the archive.
     #[boxed]
-    async fn replace_with(&self, path: &Path, plan: &Plan, passes: Vec<Pages>) -> Result<Loaded> {
+    async fn replace_with(&self, path: &Path, plan: &Plan, passes: Passes) -> Result<Loaded> {
         let interrupted = |is_read_only| {
             move |error| {
                 let (path, source) = (path.to_owned(), Box::new(error));
@@ -272,15 +286,16 @@ impl Kvs {
         expect(unused_variables, reason = "only search indexes need the plan")
     )]
     #[boxed]
-    async fn load_selected(
-        &self,
-        plan: &Plan,
-        passes: Vec<Pages>,
-        is_cleared: bool,
-    ) -> Result<Loaded> {
-        let mut rows = 0;
-        for pages in passes {
+    async fn load_selected(&self, plan: &Plan, passes: Passes, is_cleared: bool) -> Result<Loaded> {
+        let (mut rows, remnants) = (0, Arc::<Mutex<RemnantKeys>>::default());
+        for pages in passes.selected {
+            let pages = live(pages, self.env.clock.clone(), remnants.clone());
             rows += Box::pin(self.load_rows(pages, is_cleared)).await?;
+        }
+        if let Some(pages) = passes.for_remnants {
+            let (entities, keys) =
+                (self.entities().all_databases(), std::mem::take(&mut *remnants.lock()));
+            Box::pin(remnants::load(&entities, keys, pages)).await.map_err(halfway)?;
         }
         Ok(Loaded {
             rows,
@@ -300,13 +315,12 @@ impl Kvs {
         Ok(emptied)
     }
 
-    /// Writes the rows of an archive, and returns their number. The handle must be in database 0, which takes stored names.
+    /// Writes the live rows of an archive, and returns their number. The handle must be in database 0, which takes stored names.
     #[cfg_attr(
         not(any(feature = "cluster", feature = "client")),
         expect(unused_variables, reason = "an embedded store always clears a name that it loads")
     )]
     async fn load_rows(&self, pages: Pages, is_cleared: bool) -> Result<u64> {
-        let pages = live(pages, self.env.clock.clone());
         let (pages, marker_counts) = orphans::with_orphans(pages, self.entities().clone());
         let loaded = match &self.mode {
             Mode::Embedded { store, entities } => {

@@ -59,7 +59,7 @@ impl ClusterSnapshot {
                 let SnapshotPage { bucket, rows, next } = read(&kvs, id, &cursor).await?;
                 let mut saved = Vec::with_capacity(rows.len());
                 for row in rows {
-                    if live.accepts_with_replies(&row)? {
+                    if live.is_saved(&row)? {
                         saved.push(archived(row)?);
                     }
                 }

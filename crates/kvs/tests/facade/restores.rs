@@ -232,6 +232,64 @@ async fn users_are_kept_unless_there_are_none_or_the_options_replace_them() {
     assert_eq!((report.users, users.get().await.unwrap()), (None, Some(new)));
 }
 
+/// Saves boards that were deleted, or have expired, before their closings could reach the feed. Each restore delivers them once.
+async fn closings_outlive_their_boards(kvs: &Kvs, path: &Path) {
+    use kvs::board::{ClosingWithWinners, Cycle, Rules};
+    use kvs::{Expiry, ExpiryCondition, Json};
+
+    let rules = Rules::default().periods([Cycle::Season]).closings("prizes").winners(1);
+    let plain = CallOptions::default();
+    // A key of another type holds the closings up.
+    kvs.register::<u8>("prizes").set(&0).await.unwrap();
+    for (name, members) in [("deleted", 2_500), ("expired", 2), ("reused", 3), ("reused", 4)] {
+        let board = kvs.board::<u32, i64>(name, &rules).await.unwrap();
+        for member in 1..=members {
+            board.set(&member, member.into()).await.unwrap();
+        }
+        let step = kvs.transaction([name]).await.unwrap();
+        let board = step.existing_board::<u32, i64>(name);
+        board.close_season().await.unwrap();
+        match name {
+            "expired" => board.expire(Expiry::AtMs(1), ExpiryCondition::Always).await.unwrap(),
+            _ => step.remove(name, &plain).await.unwrap(),
+        };
+        step.commit().await.unwrap();
+    }
+    kvs.hash::<u8>("reused").put("field", &1).await.unwrap();
+    kvs.save(path, |_| {}).await.unwrap();
+
+    let delivered = async || {
+        kvs.entities().remove("prizes", &plain).await.unwrap();
+        for name in ["deleted", "expired", "reused"] {
+            kvs.existing_board::<u32, i64>(name).publish_closings().await.unwrap();
+        }
+        let feed = kvs.feed::<Json<ClosingWithWinners>>("prizes");
+        let describe = |ClosingWithWinners { closing, winners, .. }| {
+            format!("{} {}", closing.board, winners[0].member)
+        };
+        let mut all: Vec<_> =
+            feed.all(None).map_ok(|it| describe(it.value.0)).try_collect().await.unwrap();
+        all.sort();
+        all
+    };
+    let expected = ["deleted 2500", "expired 2", "reused 3", "reused 4"];
+    assert_eq!(delivered().await, expected);
+    for replace in [false, true] {
+        kvs.restore(path, &RestoreOptions::default().replace(replace), |_| {}).await.unwrap();
+        assert_eq!(delivered().await, expected, "replace: {replace}");
+        assert_eq!(kvs.type_of("deleted").await.unwrap(), None);
+        assert_eq!(kvs.hash::<u8>("reused").get("field").await.unwrap(), Some(1));
+    }
+    kvs.restore(path, &RestoreOptions::default().name("reused"), |_| {}).await.unwrap();
+    assert_eq!(delivered().await, expected[2..]);
+}
+
+#[tokio::test]
+async fn a_restore_delivers_the_closings_of_deleted_boards() {
+    let directory = tempfile::tempdir().unwrap();
+    closings_outlive_their_boards(&Kvs::memory(), &directory.path().join("zip")).await;
+}
+
 #[cfg(feature = "cluster")]
 mod cluster {
     use kvs::DbaError;
@@ -244,6 +302,14 @@ mod cluster {
         let directory = tempfile::tempdir().unwrap();
         let kvs = start_node(directory.path()).await;
         retries_count_once(&kvs, &directory.path().join("zip")).await;
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_restore_delivers_the_closings_of_deleted_boards() {
+        let directory = tempfile::tempdir().unwrap();
+        let kvs = start_node(directory.path()).await;
+        closings_outlive_their_boards(&kvs, &directory.path().join("zip")).await;
         kvs.shutdown().await;
     }
 

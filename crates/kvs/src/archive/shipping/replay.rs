@@ -285,7 +285,7 @@ impl Rows {
                 let is_flushed = RowKind::of(&key)? == RowKind::Entity
                     && self.flushes.get(&bucket) > Some(&flushes);
                 let row = StoredRow { key, value };
-                if !is_flushed && !row.value.is_empty() && live.accepts_with_replies(&row)? {
+                if !is_flushed && !row.value.is_empty() && live.is_saved(&row)? {
                     by_bucket.entry(bucket).or_default().push(row);
                 }
             }
