@@ -15,6 +15,26 @@ const COUNTS: &str = "{shop}.orders";
 pub(super) const COUNTS_PATH: &str = "/v1/hashes/%7Bshop%7D.orders";
 /// The set of sold items.
 const SOLD: &str = "{shop}.sold";
+/// The wallet whose balance is also the field of a record, and a score. Its conditions read those.
+pub(super) const MIRRORED: usize = 1;
+/// The highest balance of that wallet.
+const BALANCE_MAX: i64 = 150;
+const TABLE: &str = "{shop}.players";
+const BOARD: &str = "{shop}.richest";
+
+/// The paths and bodies of the requests that declare the table and the board.
+pub(super) const DECLARATIONS: [(&str, &str); 2] = [
+    ("/v1/tables/%7Bshop%7D.players", "{}"),
+    ("/v1/boards/%7Bshop%7D.richest", r#"{"columns":[{"name":"coins","type":"i64"}]}"#),
+];
+
+/// Returns the steps that put the record, unless it exists.
+pub(super) fn record_steps() -> [Value; 2] {
+    [
+        json!({ "check": { "exists": false, "key": TABLE, "record": "1" } }),
+        json!({ "put_record": { "key": TABLE, "record": "1", "value": {} } }),
+    ]
+}
 
 fn account(number: usize) -> String {
     format!("{{shop}}.account.{number}")
@@ -41,15 +61,27 @@ impl Order {
     pub(super) fn steps(&self) -> Vec<Value> {
         let (id, wallet, price) = (self.id.to_string(), account(self.wallet), -self.coins);
         let mut steps = vec![json!({ "increment": { "by": 1, "field": id, "key": COUNTS } })];
+        let mut can_pay = json!({ "check": { "at_least": price, "key": wallet } });
+        if self.wallet == MIRRORED {
+            can_pay = json!({ "check": { "at_least": price, "key": BOARD, "member": "1" } });
+        }
         if let Some(item) = self.item.map(|item| item.to_string()) {
             steps.extend([
-                json!({ "check": { "at_least": price, "key": wallet } }),
+                can_pay,
                 json!({ "check": { "exists": false, "key": SOLD, "member": item } }),
                 json!({ "add_member": { "key": SOLD, "member": item } }),
             ]);
         }
         steps.push(json!({ "increment": { "by": self.coins, "key": wallet } }));
         steps.push(json!({ "increment": { "by": price, "key": account(TILL) } }));
+        if self.wallet == MIRRORED {
+            let (by, field) = (self.coins, "coins");
+            steps.extend([
+                json!({ "increment": { "by": by, "field": field, "key": TABLE, "record": "1" } }),
+                json!({ "check": { "at_most": BALANCE_MAX, "field": field, "key": TABLE, "record": "1" } }),
+                json!({ "submit": { "key": BOARD, "member": "1", "mode": "add", "score": by } }),
+            ]);
+        }
         steps
     }
 
@@ -89,23 +121,32 @@ impl Order {
 #[derive(Debug)]
 pub(super) struct Audit {
     balances: Vec<i64>,
+    /// The copies of the balance of [`MIRRORED`], if they were read.
+    mirrors: Vec<i64>,
     /// How often each order was applied.
     pub(super) counts: BTreeMap<usize, i64>,
 }
 
 impl Audit {
-    pub(super) fn steps() -> Vec<Value> {
+    pub(super) fn steps(has_mirrors: bool) -> Vec<Value> {
         let keys = (0..ACCOUNTS).map(account).chain([COUNTS.to_owned()]);
-        keys.map(|key| json!({ "get": { "key": key } })).collect()
+        let mirrors = [
+            json!({ "get": { "field": "coins", "key": TABLE, "record": "1" } }),
+            json!({ "get": { "column": "coins", "key": BOARD, "member": "1" } }),
+        ];
+        let values = keys.map(|key| json!({ "get": { "key": key } }));
+        values.chain(mirrors.into_iter().filter(|_| has_mirrors)).collect()
     }
 
     pub(super) fn parse(response: &Response) -> Option<Self> {
         let results = response.json("/results");
-        let (orders, accounts) = results.as_array()?.split_last()?;
-        let mut audit = Self { balances: Vec::new(), counts: BTreeMap::new() };
-        for result in accounts {
-            audit.balances.push(integer(result.get("value")?)?);
-        }
+        let (accounts, rest) = results.as_array()?.split_at_checked(ACCOUNTS)?;
+        let (orders, mirrors) = rest.split_first()?;
+        let integers = |results: &[Value]| -> Option<Vec<i64>> {
+            results.iter().map(|it| integer(it.get("value")?)).collect()
+        };
+        let (balances, mirrors) = (integers(accounts)?, integers(mirrors)?);
+        let mut audit = Self { balances, mirrors, counts: BTreeMap::new() };
         for (id, count) in orders.get("value")?.as_object().into_iter().flatten() {
             audit.counts.insert(id.parse().ok()?, integer(count)?);
         }
@@ -136,13 +177,20 @@ impl Audit {
         if sums.iter().any(|(number, sum)| *number != TILL && *sum < 0) {
             return Err(format!("a wallet is overdrawn: {self:?}"));
         }
+        let balance = sums.get(&MIRRORED).copied().unwrap_or(0);
+        if balance > BALANCE_MAX {
+            return Err(format!("a wallet exceeds its limit: {self:?}"));
+        }
+        if self.mirrors.iter().any(|it| *it != balance) {
+            return Err(format!("a record or a score differs from its wallet: {self:?}"));
+        }
         Ok(())
     }
 }
 
 /// Parses a stored integer. An absent one is 0.
 fn integer(value: &Value) -> Option<i64> {
-    if value.is_null() { Some(0) } else { value.as_str()?.parse().ok() }
+    if value.is_null() { Some(0) } else { value.as_i64().or_else(|| value.as_str()?.parse().ok()) }
 }
 
 #[cfg(test)]
@@ -169,7 +217,7 @@ mod tests {
 
     #[test]
     fn wrong_audits_are_rejected() {
-        let orders = [(5, None), (-2, Some(0)), (-2, Some(0)), (-9, Some(1))]
+        let orders = [(5, None), (-2, Some(0)), (-2, Some(0)), (-9, Some(1)), (146, None)]
             .map(|(coins, item)| Order { wallet: 1, coins, item, ..Order::default() });
         for (till, wallet, counts, expected) in [
             (-3, 3, vec![(0, 1), (1, 1)], "Ok"),
@@ -178,9 +226,11 @@ mod tests {
             (-1, 1, vec![(0, 1), (1, 1), (2, 1)], "sold twice"),
             (-5, 3, vec![(0, 1), (1, 1)], "add up to"),
             (4, -4, vec![(0, 1), (3, 1)], "overdrawn"),
+            (-151, 151, vec![(0, 1), (4, 1)], "exceeds its limit"),
+            (-5, 5, vec![(0, 1)], "differs from its wallet"),
         ] {
-            let audit =
-                Audit { balances: vec![till, wallet, 0, 0], counts: counts.into_iter().collect() };
+            let (balances, mirrors) = (vec![till, wallet, 0, 0], vec![3, 3]);
+            let audit = Audit { balances, mirrors, counts: counts.into_iter().collect() };
             let found = format!("{:?}", audit.check(&orders, &[0]));
             assert!(found.contains(expected), "{found}");
         }

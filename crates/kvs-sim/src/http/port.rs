@@ -27,6 +27,11 @@ impl Request {
         Self(format!("GET {path}?db={database} HTTP/1.0\r\n\r\n"))
     }
 
+    pub(super) fn put(database: Database, path: &str, body: &str) -> Self {
+        let length = body.len();
+        Self(format!("PUT {path}?db={database} HTTP/1.0\r\nContent-Length: {length}\r\n\r\n{body}"))
+    }
+
     pub(super) fn transaction(database: Database, key: Option<&str>, steps: &[Value]) -> Self {
         let key = key.map(|key| format!("Idempotency-Key: {key}\r\n")).unwrap_or_default();
         let body = json!({ "steps": steps }).to_string();

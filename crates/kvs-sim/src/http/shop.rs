@@ -4,13 +4,13 @@
 //! attempt fails or times out, another node makes the next one, even if the first node is frozen in the middle of the request.
 //! Some orders are given up early, which tests `not_applied`, and some are sent again long after their response.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use kvs_core::Database;
 use parking_lot::Mutex;
 
-use super::orders::{ACCOUNTS, Audit, COUNTS_PATH, Order};
+use super::orders::{ACCOUNTS, Audit, COUNTS_PATH, DECLARATIONS, MIRRORED, Order, record_steps};
 use super::port::{Port, Request, TIMEOUT_MS};
 use super::response::Response;
 use super::restored_wallet;
@@ -41,6 +41,8 @@ struct Backend {
     orders: Vec<Order>,
     /// The orders that need another attempt, unless the running one gets a final response.
     retries: BTreeMap<usize, Retry>,
+    /// The shops that have the table, the record and the board of the wallet [`MIRRORED`].
+    with_mirrors: BTreeSet<usize>,
     reads: Vec<String>,
     problems: Vec<String>,
 }
@@ -113,13 +115,32 @@ impl Backend {
 impl Shop {
     fn new_order(&self, context: &Context, shop: usize) -> usize {
         let (draw, mut backend) = (&context.draw, self.0.lock());
-        let (id, wallet) = (backend.orders.len(), 1 + draw.index(ACCOUNTS - 1));
+        let first = MIRRORED + usize::from(!backend.with_mirrors.contains(&shop));
+        let (id, wallet) = (backend.orders.len(), first + draw.index(ACCOUNTS - first));
         // Consecutive orders compete for an item.
         let item = draw.chance(70).then_some(id / 3);
         let amount = draw.between(1, 100).cast_signed();
         let coins = if item.is_some() { -amount } else { amount };
         backend.orders.push(Order { id, shop, wallet, coins, item, ..Order::default() });
         id
+    }
+
+    fn has_mirrors(&self, shop: usize) -> bool {
+        self.0.lock().with_mirrors.contains(&shop)
+    }
+
+    /// Makes one attempt to create the mirrors of a shop.
+    async fn create_mirrors(&self, context: &Context, port: &Port, shop: usize) {
+        let database = database_of(context, shop);
+        let declarations = DECLARATIONS.map(|(path, body)| Request::put(database, path, body));
+        let record = Request::transaction(database, None, &record_steps());
+        for request in declarations.iter().chain([&record]) {
+            let response = port.send(request, TIMEOUT_MS).await;
+            if !response.is_some_and(|it| matches!(it.status, 200..300 | 412)) {
+                return;
+            }
+        }
+        self.0.lock().with_mirrors.insert(shop);
     }
 
     fn any_order(&self, context: &Context) -> usize {
@@ -159,7 +180,8 @@ impl Shop {
 
     async fn audit(&self, context: &Context, port: &Port, shop: usize) -> Result<(), String> {
         let required = self.applied_orders(shop);
-        let request = Request::transaction(database_of(context, shop), None, &Audit::steps());
+        let steps = Audit::steps(self.has_mirrors(shop));
+        let request = Request::transaction(database_of(context, shop), None, &steps);
         let response = port.send(&request, TIMEOUT_MS).await;
         let audit =
             response.as_ref().and_then(Audit::parse).ok_or_else(|| format!("{response:?}"))?;
@@ -187,6 +209,9 @@ impl Workload for Shop {
         let Some(port) = &context.http else { return };
         while context.is_working() {
             let shop = context.draw.index(SHOPS);
+            if !self.has_mirrors(shop) {
+                self.create_mirrors(context, port, shop).await;
+            }
             match (context.draw.below(10), self.due_order(context)) {
                 (0, _) => drop(self.audit(context, port, shop).await),
                 (1, _) => self.look_up(context, port, shop).await,
