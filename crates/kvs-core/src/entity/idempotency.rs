@@ -121,8 +121,8 @@ async fn replace(
     now_ms: u64,
 ) -> Result<()> {
     let mut batch = Batch::new().making_room();
-    if let Some(expiry) = earlier {
-        // The old index entry would reclaim the new reply too early.
+    // The old index entry would reclaim the new reply too early. Deleting one that is put again would fold the batch.
+    if let Some(expiry) = earlier.filter(|it| *it != expiry(request, now_ms)) {
         batch = batch.delete(expiry_key(expiry, &hash(request)));
     }
     batch.extend(writes(request, reply, now_ms)?);
@@ -136,8 +136,7 @@ async fn replace(
 /// [`Limit`](DbaError::Limit) for a reply of more than [`REPLY_BYTES_MAX`] bytes.
 pub fn writes(request: &IdempotentRequest, reply: &[u8], now_ms: u64) -> Result<Batch> {
     at_most("length in bytes of a reply with an idempotency key", reply.len(), REPLY_BYTES_MAX)?;
-    let (hash, expiry) = (hash(request), now_ms.saturating_add(request.key.window_ms));
-    let expiry = expiry.to_be_bytes();
+    let (hash, expiry) = (hash(request), expiry(request, now_ms));
     let value = [&[VERSION][..], &expiry, &request.digest.to_be_bytes(), reply].concat();
     Ok(Batch::new().put(reply_key(&hash), value).put(expiry_key(expiry, &hash), []).making_room())
 }
@@ -204,6 +203,11 @@ fn reused(rows: &Rows, request: &IdempotentRequest) -> DbaError {
         id: format!("\"{}\"", request.key.text.0.escape_ascii()),
         name: rows.name().escape_ascii().to_string(),
     }
+}
+
+/// Returns the encoded expiry time of a reply that is stored now.
+fn expiry(request: &IdempotentRequest, now_ms: u64) -> [u8; 8] {
+    now_ms.saturating_add(request.key.window_ms).to_be_bytes()
 }
 
 fn hash(request: &IdempotentRequest) -> [u8; 16] {
@@ -285,6 +289,18 @@ mod tests {
         assert!(find(&rows, &request("k")).await.unwrap().is_some());
         reclaim(&rows, 2 * HOUR_MS + 1).await.unwrap();
         assert!(rows.scan(&Scan::all()).await.unwrap().is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_reply_replaces_its_claim_without_a_delete() {
+        let scope = Arc::new(crate::entity::Scope::new(
+            *b"orders",
+            Arc::new(Store::memory().rows(RowKind::Entity)),
+        ));
+        let rows = Rows::new(scope.clone(), b"orders");
+        store_new(&rows, &request("k"), b"claim", 7).await.unwrap();
+        store(&rows, &request("k"), b"ok", 7).await.unwrap();
+        assert_eq!(scope.take(), writes(&request("k"), b"ok", 7).unwrap());
     }
 
     #[tokio::test]

@@ -102,15 +102,16 @@ impl CrossBucket {
         Ok(self.region.execute(&log, request.to_bytes()?, options).await?.take()?)
     }
 
+    /// The large futures are boxed, so that a finish doesn't allocate and copy their size.
     async fn serve(self: Arc<Self>, log: Bytes, request: Request, options: CallOptions) -> Reply {
         let (branches, options, branch) = (&self.branches, &options, |id| BranchId { log, id });
         let answer = match request {
             Request::Lock { names, unchanged, waits } => {
                 let (names, unchanged) = (names_of(&names), unchanged_of(&unchanged));
-                branches.lock(names, &unchanged, waits, options).await.map(Answer::value)
+                Box::pin(branches.lock(names, &unchanged, waits, options)).await.map(Answer::value)
             }
             // No other node has the lease, so the region must not retry a step there.
-            Request::Step { id, step } => Ok(self.step(branch(id), step, options).await),
+            Request::Step { id, step } => Ok(Box::pin(self.step(branch(id), step, options)).await),
             Request::Renew { id } => {
                 branches.renew(id);
                 Ok(Answer::value(()))
@@ -123,7 +124,7 @@ impl CrossBucket {
                 branches.finish(&branch(id), commits, options).await.map(Answer::value)
             }
             Request::Resolve { id, branch: asking } => {
-                branches.verdict(&branch(id), asking, options).await.map(Answer::value)
+                Box::pin(branches.verdict(&branch(id), asking, options)).await.map(Answer::value)
             }
             Request::Part { part, prepare, waits } => {
                 let own = branch(branches.new_id());
