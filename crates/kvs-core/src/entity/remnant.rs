@@ -90,7 +90,7 @@ impl Remnant {
 
     /// Returns whether the entity's rows are still stored. The first call notes one of them, for the later calls to look up.
     ///
-    /// A backup's base omits a deleted entity, but the later changes to its remnant are replayed. That leaves a remnant without rows.
+    /// A remnant whose rows are lost would otherwise announce empty rankings.
     pub async fn check_rows(&mut self, rows: &Rows) -> Result<bool> {
         if let Some(Bytes(key)) = &self.first_row {
             return Ok(rows.row(key).await?.is_some());

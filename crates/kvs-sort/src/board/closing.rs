@@ -106,7 +106,7 @@ async fn drain(
     env: &Env,
 ) -> Result<Outbox> {
     if !remnant.check_rows(rows).await? {
-        remnant.abandon(rows, "the key's rows are missing, as after a restore").await?;
+        remnant.abandon(rows, "the key's rows are missing").await?;
         return Ok(Outbox::default());
     }
     let (removed_ms, now_ms) = (remnant.removed_ms(), env.clock.agreed_ms());
