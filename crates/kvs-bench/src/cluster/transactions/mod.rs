@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, value_parser};
+use futures_util::future::try_join;
 
 use super::pipeline::CLIENTS;
 use super::process;
@@ -123,8 +124,16 @@ async fn one_bucket(settings: &Settings, setup: Setup<'_>, report: &mut Report) 
         return Ok(());
     };
     for workload in ONE_BUCKET {
-        let sides = [(Setup { kvs, ..setup }, workload), (setup, workload)];
-        let [earlier, ours] = compare(settings, sides).await?;
+        // A machine's speed varies by more than the goal from one run to the next, so both rings run at the same time.
+        let mut runs = [Vec::new(), Vec::new()];
+        for _ in 0..settings.runs {
+            note(format_args!("{}, {} clients, both releases", workload.name, setup.clients));
+            let earlier = Market::open(Setup { kvs, ..setup }).await?;
+            let ours = Market::open(setup).await?;
+            let both = try_join(earlier.measure(workload), ours.measure(workload)).await?;
+            runs.iter_mut().zip([both.0, both.1]).for_each(|(runs, run)| runs.push(run));
+        }
+        let [earlier, ours] = runs.map(|runs| summarize(&runs));
         let what = format!("CPU per {}", workload.name);
         let earlier = Some(("the earlier release".to_owned(), earlier.cpu_ns));
         report.add(&what, "ns", earlier, ours.cpu_ns, Some(ONE_BUCKET_GOAL));
@@ -153,11 +162,14 @@ async fn compare(settings: &Settings, sides: [(Setup<'_>, Workload); 2]) -> Resu
             runs.push(Market::open(setup).await?.measure(workload).await?);
         }
     }
-    Ok(runs.map(|runs| {
-        let middle = |figure: fn(&Figures) -> f64| {
-            median(&Vec::from_iter(runs.iter().map(figure))).unwrap_or(f64::NAN)
-        };
-        let peak_mib = runs.iter().map(|run| run.peak_mib).fold(0.0, f64::max);
-        Figures { cpu_ns: middle(|run| run.cpu_ns), rate: middle(|run| run.rate), peak_mib }
-    }))
+    Ok(runs.map(|runs| summarize(&runs)))
+}
+
+/// Returns the medians of `runs`, and the highest peak of memory.
+fn summarize(runs: &[Figures]) -> Figures {
+    let middle = |figure: fn(&Figures) -> f64| {
+        median(&Vec::from_iter(runs.iter().map(figure))).unwrap_or(f64::NAN)
+    };
+    let peak_mib = runs.iter().map(|run| run.peak_mib).fold(0.0, f64::max);
+    Figures { cpu_ns: middle(|run| run.cpu_ns), rate: middle(|run| run.rate), peak_mib }
 }
