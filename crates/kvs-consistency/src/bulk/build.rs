@@ -12,6 +12,7 @@ use kvs_core::entity::expiry::Expiry;
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::{KeyRange, RowLayout};
 use kvs_core::env::spawn;
+use kvs_core::file::Files;
 use kvs_core::internal::remnant::Remnant;
 use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value};
 use kvs_macros::boxed;
@@ -57,19 +58,29 @@ impl Executor {
     }
 
     /// Adds a saved `remnant` to the name, beside any entity there. `pages` must have its rows, and may have others.
+    ///
+    /// If it `replaces`, it deletes the name's remnants that were removed at the same time, such as its original or an earlier copy.
     #[doc(hidden)]
     #[boxed]
     pub async fn load_remnant(
         &self,
         name: Vec<u8>,
         remnant: &Remnant,
+        replaces: bool,
         pages: BoxStream<'_, Vec<Row>>,
     ) -> Result<()> {
+        if self.type_of(name.as_slice()).await?.as_deref() == Some(Files::TYPE) {
+            let key = name.escape_ascii();
+            tracing::warn!(%key, "a directory has the name of a deleted board; dropping the board's closings");
+            return Ok(());
+        }
         let mut build = self.build(name).await?;
         let header = vec![(header::CLUSTERING.to_vec(), remnant.header.0.clone())];
         build.copy(iter([Ok(header)]).chain(pages).boxed()).await?;
         build.is_swapped = true;
-        build.run(BuildCommand::Retire { id: build.id, deleted_ms: remnant.removed_ms() }).await
+        build
+            .run(BuildCommand::Retire { id: build.id, deleted_ms: remnant.removed_ms(), replaces })
+            .await
     }
 }
 

@@ -9,6 +9,7 @@ use kvs_core::entity::expiry::Expiry;
 use kvs_core::entity::lifecycle::{self, KeyRange};
 use kvs_core::entity::operation::Context;
 use kvs_core::entity::{Rows, Scope, changelog, header};
+use kvs_core::internal::remnant::Remnant;
 use kvs_core::internal::staging::Staged;
 use kvs_core::{Batch, DbaError, Op, Outcome, Result, Value};
 
@@ -52,8 +53,8 @@ impl BuildCommand {
                     step.rows.write(Batch::new().delete(Staged::key(id))).await?;
                 }
                 Self::Abort { id } => step.abort(step.build(id).await?).await?,
-                Self::Retire { id, deleted_ms } => {
-                    step.retire(step.build(id).await?, deleted_ms).await?;
+                Self::Retire { id, deleted_ms, replaces } => {
+                    step.retire(step.build(id).await?, deleted_ms, replaces).await?;
                 }
                 Self::Fence { .. } | Self::Unfence { .. } => {
                     return Err(Failure::invalid_command(
@@ -217,7 +218,13 @@ impl Step<'_> {
         Ok(())
     }
 
-    async fn retire(&self, build: Staged, deleted_ms: u64) -> Result<(), Failure> {
+    async fn retire(&self, build: Staged, deleted_ms: u64, replaces: bool) -> Result<(), Failure> {
+        let live = self.rows.header().await?;
+        for old in Remnant::all(&self.rows).await? {
+            if replaces && old.removed_ms() == deleted_ms && !old.is_copy_of(live.as_deref()) {
+                old.delete(&self.rows).await?;
+            }
+        }
         if let Some(header) = self.header_of(&build)? {
             keep_outbox_at(&self.rows, &header, || deleted_ms).await?;
         }

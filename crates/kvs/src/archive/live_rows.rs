@@ -42,8 +42,9 @@ enum Class {
     Live,
     /// A stored reply. It is live until its own expiry, with or without its entity.
     Reply,
-    /// What a deleted or expired board has left to deliver its closings.
+    /// The copy of the header of a deleted or expired board that has undelivered closings.
     Remnant,
+    /// Another row of that board.
     RowOfRemnant,
     /// Anything else, including change logs.
     Dead,

@@ -39,9 +39,12 @@ pub(super) async fn load(
             continue;
         }
         pending.sort_by(|a, b| a.rows.start.cmp(&b.rows.start));
+        // One transaction can delete several boards of a name, and those must not replace each other.
+        let mut times = BTreeSet::new();
         for remnant in std::mem::take(&mut pending) {
             let own = rows_before(rows.as_mut(), &header, &remnant.rows.end);
-            entities.load_remnant(name.clone(), &remnant, own).await?;
+            let replaces = times.insert(remnant.removed_ms());
+            entities.load_remnant(name.clone(), &remnant, replaces, own).await?;
         }
     }
     Ok(())

@@ -59,7 +59,7 @@ pub struct RestoreReport {
 /// The input of step 3.
 struct Passes {
     selected: Vec<Pages>,
-    /// All rows once more, unless the store refuses remnants. They need the same level and rights as stored replies.
+    /// A second read of the archive, for its remnants. It is `None` below feature level 5, and for a user who isn't an administrator.
     for_remnants: Option<Pages>,
 }
 

@@ -273,8 +273,9 @@ async fn closings_outlive_their_boards(kvs: &Kvs, path: &Path) {
         all
     };
     let expected = ["deleted 2500", "expired 2", "reused 3", "reused 4"];
-    assert_eq!(delivered().await, expected);
-    for replace in [false, true] {
+    // The first restore meets the original closings, and the second one their copies.
+    kvs.load(path, |_| {}).await.unwrap();
+    for replace in [false, true, false] {
         kvs.restore(path, &RestoreOptions::default().replace(replace), |_| {}).await.unwrap();
         assert_eq!(delivered().await, expected, "replace: {replace}");
         assert_eq!(kvs.type_of("deleted").await.unwrap(), None);
@@ -282,6 +283,9 @@ async fn closings_outlive_their_boards(kvs: &Kvs, path: &Path) {
     }
     kvs.restore(path, &RestoreOptions::default().name("reused"), |_| {}).await.unwrap();
     assert_eq!(delivered().await, expected[2..]);
+    kvs.files("deleted").put_bytes("file", b"text").await.unwrap();
+    kvs.load(path, |_| {}).await.unwrap();
+    assert_eq!(kvs.type_of("deleted").await.unwrap().as_deref(), Some("directory"));
 }
 
 #[tokio::test]

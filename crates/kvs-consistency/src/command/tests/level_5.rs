@@ -36,7 +36,11 @@ fn the_winners_of_a_board_have_a_stable_encoding() {
 
 #[test]
 fn retiring_a_build_has_a_stable_encoding() {
-    let command = Command::Build(crate::protocol::BuildCommand::Retire { id: 7, deleted_ms: 8 });
-    assert_eq!(command.to_bytes().unwrap(), [1, 28, 9, 7, 8]);
+    let command = Command::Build(crate::protocol::BuildCommand::Retire {
+        id: 7,
+        deleted_ms: 8,
+        replaces: true,
+    });
+    assert_eq!(command.to_bytes().unwrap(), [1, 28, 9, 7, 8, 1]);
     assert_eq!(command.since(), Since::Level5);
 }
