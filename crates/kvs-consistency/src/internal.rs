@@ -1,6 +1,6 @@
 //! What only the other crates of kvs use. It may change in any release.
 
-pub use crate::bulk::{Build, Fence, Sorted, Sorter};
+pub use crate::bulk::{Build, Fence, Sorted, Sorter, load_remnant};
 pub use crate::executor::database::for_job;
 pub use crate::executor::split::{Home, KeyUse, Split, StepRunner, serve_steps};
 pub use crate::keyspace::{

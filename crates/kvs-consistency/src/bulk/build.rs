@@ -12,7 +12,6 @@ use kvs_core::entity::expiry::Expiry;
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::{KeyRange, RowLayout};
 use kvs_core::env::spawn;
-use kvs_core::file::Files;
 use kvs_core::internal::remnant::Remnant;
 use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value};
 use kvs_macros::boxed;
@@ -56,32 +55,31 @@ impl Executor {
     pub async fn build(&self, name: impl Into<Vec<u8>>) -> Result<Build> {
         Build::begin(&self.entity(name)).await
     }
+}
 
-    /// Adds a saved `remnant` to the name, beside any entity there. `pages` must have its rows, and may have others.
-    ///
-    /// If it `replaces`, it deletes the name's remnants that were removed at the same time, such as its original or an earlier copy.
-    #[doc(hidden)]
-    #[boxed]
-    pub async fn load_remnant(
-        &self,
-        name: Vec<u8>,
-        remnant: &Remnant,
-        replaces: bool,
-        pages: BoxStream<'_, Vec<Row>>,
-    ) -> Result<()> {
-        if self.type_of(name.as_slice()).await?.as_deref() == Some(Files::TYPE) {
-            let key = name.escape_ascii();
-            tracing::warn!(%key, "a directory has the name of a deleted board; dropping the board's closings");
-            return Ok(());
-        }
-        let mut build = self.build(name).await?;
-        let header = vec![(header::CLUSTERING.to_vec(), remnant.header.0.clone())];
-        build.copy(iter([Ok(header)]).chain(pages).boxed()).await?;
-        build.is_swapped = true;
-        build
-            .run(BuildCommand::Retire { id: build.id, deleted_ms: remnant.removed_ms(), replaces })
-            .await
+/// Adds a saved `remnant` to the name, beside any entity there. `pages` must have its rows, and may have others.
+///
+/// If it `replaces`, it deletes the name's remnants that were removed at the same time, such as its original or an earlier copy.
+pub async fn load_remnant(
+    entities: &Executor,
+    name: Vec<u8>,
+    remnant: &Remnant,
+    replaces: bool,
+    pages: BoxStream<'_, Vec<Row>>,
+) -> Result<()> {
+    let kind = entities.type_of(name.as_slice()).await?;
+    if kind.as_deref().and_then(DataType::named).is_some_and(|it| it.layout.is_none()) {
+        let key = name.escape_ascii();
+        tracing::warn!(%key, "the key can't share its name with a deleted board; dropping that board's closings");
+        return Ok(());
     }
+    let mut build = entities.build(name).await?;
+    let header = vec![(header::CLUSTERING.to_vec(), remnant.header.0.clone())];
+    build.copy(iter([Ok(header)]).chain(pages).boxed()).await?;
+    build.is_swapped = true;
+    build
+        .run(BuildCommand::Retire { id: build.id, deleted_ms: remnant.removed_ms(), replaces })
+        .await
 }
 
 impl Build {

@@ -16,7 +16,7 @@ mod replacement;
 mod retry;
 mod sorter;
 
-pub use build::Build;
+pub use build::{Build, load_remnant};
 pub use fence::Fence;
 pub use replacement::Replacement;
 pub(crate) use replacement::{RankedType, decode_one, encode};

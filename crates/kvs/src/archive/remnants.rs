@@ -9,6 +9,7 @@ use std::pin::{Pin, pin};
 use futures_util::stream::{Peekable, iter, unfold};
 use futures_util::{Stream, StreamExt, TryStreamExt};
 use kvs_consistency::Executor;
+use kvs_consistency::internal::load_remnant;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::internal::remnant::Remnant;
@@ -44,7 +45,7 @@ pub(super) async fn load(
         for remnant in std::mem::take(&mut pending) {
             let own = rows_before(rows.as_mut(), &header, &remnant.rows.end);
             let replaces = times.insert(remnant.removed_ms());
-            entities.load_remnant(name.clone(), &remnant, replaces, own).await?;
+            load_remnant(entities, name.clone(), &remnant, replaces, own).await?;
         }
     }
     Ok(())
@@ -62,7 +63,7 @@ fn rows_before<'a>(
         Some((row, rows))
     });
     Box::pin(taken.map(|row| {
-        let StoredRow { key, value } = row?;
-        Ok(vec![(key[header.len()..].to_vec(), Envelope::decode(&value)?.payload.to_vec())])
+        let StoredRow { mut key, value } = row?;
+        Ok(vec![(key.split_off(header.len()), Envelope::decode(&value)?.payload.to_vec())])
     }))
 }
