@@ -33,10 +33,14 @@ pub const VALUE_LENGTH: &str = "value length in bytes";
 pub const ELEMENT_LENGTH: &str = "element length in bytes";
 /// The [`LimitError::what`] of a leaderboard's member that is too long.
 pub const MEMBER_LENGTH: &str = "member length in bytes";
+/// The [`LimitError::what`] of a transaction on too many buckets.
+pub const TRANSACTION_BUCKETS: &str = "the number of buckets in a transaction";
+/// The [`LimitError::what`] of a transaction across buckets that writes too much.
+pub const CROSS_BUCKET_SIZE: &str = "the size in bytes of a transaction across buckets";
 
 /// A limit was exceeded. Nothing was changed, and a retry won't help.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[error("{what} is {found}, the limit is {limit}")]
+#[error("{what} is {found}, the limit is {limit}{}", self.advice())]
 pub struct LimitError {
     /// The limited quantity with its unit, such as `length in bytes of a key or name`.
     pub what: &'static str,
@@ -44,6 +48,19 @@ pub struct LimitError {
     pub found: usize,
     /// The minimum or maximum that is allowed.
     pub limit: usize,
+}
+
+impl LimitError {
+    fn advice(&self) -> String {
+        let split = match self.what {
+            TRANSACTION_BUCKETS => "Split the transaction",
+            CROSS_BUCKET_SIZE => "Split the transaction so that each large write runs alone",
+            _ => return String::new(),
+        };
+        format!(
+            "; nothing was changed. {split}, or put its keys into one bucket with a common hash tag or database 1"
+        )
+    }
 }
 
 /// Checks that `found` doesn't exceed `limit`.

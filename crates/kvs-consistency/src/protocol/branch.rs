@@ -3,7 +3,7 @@
 use kvs_core::Result;
 use kvs_core::codec::Bytes;
 use kvs_core::internal::two_phase::BranchId;
-use kvs_core::limits::{at_most, transaction_bytes_max};
+use kvs_core::limits::{CROSS_BUCKET_SIZE, at_most, transaction_bytes_max};
 use serde::{Deserialize, Serialize};
 
 use super::KeyCommand;
@@ -14,8 +14,7 @@ pub(crate) const BYTES_MAX: usize = 4 << 20;
 
 /// Fails if a transaction across buckets can't write this many `bytes`.
 pub(crate) fn check_bytes(bytes: usize) -> Result<()> {
-    let what = "the size in bytes of a transaction across buckets, which a common hash tag or database 1 avoids,";
-    Ok(at_most(what, bytes, BYTES_MAX.min(transaction_bytes_max()))?)
+    Ok(at_most(CROSS_BUCKET_SIZE, bytes, BYTES_MAX.min(transaction_bytes_max()))?)
 }
 
 /// The clustering key and the value of each row of an entity.

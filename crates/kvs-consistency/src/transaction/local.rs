@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::env::{Clock, Env};
+use kvs_core::limits::{CROSS_BUCKET_SIZE, LimitError, TRANSACTION_BUCKETS};
 use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard};
 
@@ -190,14 +191,15 @@ pub(crate) fn failed(error: &DbaError) -> DbaError {
     if let DbaError::Changed { name } = error {
         return DbaError::Changed { name: name.clone() };
     }
+    let advice = match error {
+        // These have their own advice.
+        DbaError::Limit(LimitError { what: TRANSACTION_BUCKETS | CROSS_BUCKET_SIZE, .. }) => "",
+        DbaError::Limit(_) => "; run a command on a large key alone",
+        _ => "",
+    };
     DbaError::Ring {
         operation: "a transaction",
-        reason: match error {
-            DbaError::Limit(_) => {
-                format!("one of its commands failed: {error}; run a command on a large key alone")
-            }
-            _ => format!("one of its commands failed: {error}"),
-        },
+        reason: format!("one of its commands failed: {error}{advice}"),
         outcome: Outcome::NotApplied,
         is_retryable: error.is_retryable(),
     }

@@ -156,6 +156,7 @@ async fn a_transaction_beyond_the_limits_changes_nothing() {
     assert!(matches!(large(&names[1]).set(&text).await, Err(DbaError::Limit(_))));
     let error = step.commit().await.unwrap_err();
     assert!(error.outcome() == Outcome::NotApplied && !error.is_retryable(), "{error}");
+    assert!(error.to_string().ends_with("with a common hash tag or database 1"), "{error}");
     assert_eq!(balances(&cluster, 1, &names).await, [0; 3]);
 }
 

@@ -128,10 +128,12 @@ async fn a_transaction_on_too_many_buckets_is_refused_with_the_way_out() {
     ] {
         let reply = raw.replies_to(&request).await;
         let error = reply.lines().last().unwrap();
+        let (_, way_out) = error.split_once("; nothing was changed").expect(error);
         assert!(
-            error.starts_with("-ERR") && error.contains("database 1"),
+            error.starts_with("-ERR") && way_out.ends_with("database 1"),
             "{request:.20}: {reply}"
         );
+        assert!(!error.contains("large key"), "{request:.20}: {reply}");
         assert_eq!(raw.run(&format!("EXISTS list {keys}")).await, ":451\r\n", "{request:.20}");
     }
     ring.stop().await;

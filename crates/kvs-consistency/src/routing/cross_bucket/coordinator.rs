@@ -10,7 +10,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::env::{Background, spawn, uncancelled};
 use kvs_core::internal::two_phase::BranchId;
 use kvs_core::internal::{IMPORT_JOB, IMPORT_PREFIX, PULL_JOB};
-use kvs_core::limits::at_most;
+use kvs_core::limits::{TRANSACTION_BUCKETS, at_most};
 use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
@@ -29,8 +29,6 @@ use crate::transaction::{
 
 /// The maximum number of buckets in a transaction. Its concurrent requests then fit into the region's calls to one node.
 const BUCKETS_MAX: usize = 256;
-const BUCKETS: &str =
-    "the number of buckets in a transaction, which a common hash tag or database 1 reduces to one,";
 /// How long it may take to commit once it has begun.
 const AGE_MAX: Duration = Duration::from_secs(10);
 /// The pause between two renewals of its leases. Most transactions need none.
@@ -77,7 +75,7 @@ impl CrossBucket {
             let (bucket, empty) = self.locate(name)?;
             wanted.entry(bucket).or_insert(empty).unchanged.push((bytes(name), *watched));
         }
-        at_most(BUCKETS, wanted.len(), BUCKETS_MAX)?;
+        at_most(TRANSACTION_BUCKETS, wanted.len(), BUCKETS_MAX)?;
         let (node, mut options) = (self.clone(), self.step_options(options)?);
         // A store recognizes an import by its checkpoint, which only one branch locks.
         if names.iter().any(|name| name.starts_with(IMPORT_PREFIX)) {
@@ -382,7 +380,7 @@ impl Active {
         if let Some(branch) = self.branches.get(&bucket) {
             return self.step(branch, Step::Extend { name: bytes(name) }).await;
         }
-        at_most(BUCKETS, self.branches.len() + 1, BUCKETS_MAX)?;
+        at_most(TRANSACTION_BUCKETS, self.branches.len() + 1, BUCKETS_MAX)?;
         wanted.names.push(bytes(name));
         let until = Instant::now() + self.node.region.deadline(&self.options);
         let granted = self.node.lock(&wanted, false, until, &self.options).await?;
