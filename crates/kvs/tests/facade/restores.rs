@@ -238,7 +238,8 @@ async fn closings_outlive_their_boards(kvs: &Kvs, path: &Path) {
     use kvs::{Expiry, ExpiryCondition, Json};
 
     let rules = Rules::default().periods([Cycle::Season]).closings("prizes").winners(1);
-    let plain = CallOptions::default();
+    let (plain, soon) =
+        (CallOptions::default(), Expiry::After(std::time::Duration::from_millis(1)));
     // A key of another type holds the closings up.
     kvs.register::<u8>("prizes").set(&0).await.unwrap();
     for (name, members) in [("deleted", 2_500), ("expired", 2), ("reused", 3), ("reused", 4)] {
@@ -250,10 +251,13 @@ async fn closings_outlive_their_boards(kvs: &Kvs, path: &Path) {
         let board = step.existing_board::<u32, i64>(name);
         board.close_season().await.unwrap();
         match name {
-            "expired" => board.expire(Expiry::AtMs(1), ExpiryCondition::Always).await.unwrap(),
+            "expired" => board.expire(soon, ExpiryCondition::Always).await.unwrap(),
             _ => step.remove(name, &plain).await.unwrap(),
         };
         step.commit().await.unwrap();
+    }
+    while kvs.type_of("expired").await.unwrap().is_some() {
+        tokio::task::yield_now().await;
     }
     kvs.hash::<u8>("reused").put("field", &1).await.unwrap();
     kvs.save(path, |_| {}).await.unwrap();
