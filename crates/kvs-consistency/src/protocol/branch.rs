@@ -85,8 +85,8 @@ pub(crate) enum PartRefusal {
 pub(crate) enum Step {
     /// Runs an encoded command at the transaction's time. Reply: [`Ran`].
     Run { name: Bytes, command: Bytes, time_ms: u64 },
-    /// Adds an entity if its lock is free. Reply: `bool`.
-    Extend { name: Bytes },
+    /// Adds an entity, unless its lock is taken or it has expired since the transaction's time. Reply: `bool`.
+    Extend { name: Bytes, time_ms: u64 },
     /// Discards the writes. Reply: `()`.
     Discard,
     /// Confirms the reads of a transaction without writes, and ends the lease. Reply: `()`.
@@ -156,7 +156,7 @@ mod tests {
                 step(Step::Run { name: name(), command: name(), time_ms }),
                 b"\x01\x07\0\x01n\x01n\x09",
             ),
-            (step(Step::Extend { name: name() }), b"\x01\x07\x01\x01n"),
+            (step(Step::Extend { name: name(), time_ms }), b"\x01\x07\x01\x01n\x09"),
             (step(Step::Discard), b"\x01\x07\x02"),
             (step(Step::Confirm), b"\x01\x07\x03"),
             (step(Step::Prepare(prepare)), b"\x01\x07\x04\x01n\x07\x02\x09"),

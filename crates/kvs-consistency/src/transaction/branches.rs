@@ -251,7 +251,8 @@ impl Branches {
                 transaction.open().await?.record_result(&name, id, result.0, env).await?;
                 return ran(Answer::value(())).await;
             }
-            Step::Extend { name } => {
+            Step::Extend { name, time_ms } => {
+                transaction.freeze_at(time_ms).await;
                 return transaction.try_lock(&name.0.into()).await.map(Answer::value);
             }
             Step::Discard => return transaction.discard_writes().await.map(Answer::value),

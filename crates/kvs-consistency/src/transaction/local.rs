@@ -91,14 +91,23 @@ impl Local {
     /// Like [`freeze_at`](Self::freeze_at), for a time from before the locks were taken. Returns `false` if an entity has expired
     /// since, because another client may have seen that.
     pub(crate) async fn freeze_in_past(&self, time_ms: u64) -> Result<bool> {
-        let now_ms = self.env.clock.now_ms();
         self.freeze_at(time_ms).await;
-        if now_ms <= time_ms {
-            return Ok(true);
-        }
         let mut open = self.open().await?;
         let names = open.names();
-        Ok(open.first_expiry(names, None).await?.is_none_or(|at_ms| now_ms < at_ms))
+        Ok(!self.has_expired(&mut open, names).await?)
+    }
+
+    /// Returns whether one of the entities `names` has expired since the time was frozen.
+    async fn has_expired(
+        &self,
+        open: &mut Open,
+        names: impl IntoIterator<Item = Arc<[u8]>>,
+    ) -> Result<bool> {
+        let now_ms = self.env.clock.now_ms();
+        if self.frozen.get().is_none_or(|frozen| now_ms <= frozen.clock.now_ms()) {
+            return Ok(false);
+        }
+        Ok(open.first_expiry(names, None).await?.is_some_and(|at_ms| at_ms <= now_ms))
     }
 
     /// Returns the environment of the commands.
@@ -160,7 +169,10 @@ impl OpenTransaction for Local {
     }
 
     async fn try_lock(&self, name: &Arc<[u8]>) -> Result<bool> {
-        match self.open().await?.try_lock(&*self.store, name).await {
+        let mut open = self.open().await?;
+        match open.try_lock(&*self.store, name).await {
+            // Another client may have seen the entity expire. The caller begins again, at a later time.
+            Ok(true) => Ok(!self.has_expired(&mut open, [name.clone()]).await?),
             // The caller begins again with this name, and so across buckets.
             Err(DbaError::Apart { .. }) if may_span_buckets(&*self.store) => Ok(false),
             locked => locked,

@@ -377,16 +377,18 @@ impl Active {
     async fn try_lock(&mut self, name: &[u8]) -> Result<bool> {
         self.check_age()?;
         let (bucket, mut wanted) = self.node.locate(name)?;
-        if let Some(branch) = self.branches.get(&bucket) {
-            return self.step(branch, Step::Extend { name: bytes(name) }).await;
+        if !self.branches.contains_key(&bucket) {
+            at_most(TRANSACTION_BUCKETS, self.branches.len() + 1, BUCKETS_MAX)?;
+            wanted.names.push(bytes(name));
+            let until = Instant::now() + self.node.region.deadline(&self.options);
+            let granted = self.node.lock(&wanted, false, until, &self.options).await?;
+            let Some(granted) = granted else { return Ok(false) };
+            // Commands have seen the time already.
+            self.add(bucket, &wanted, Granted { time_ms: 0, ..granted });
         }
-        at_most(TRANSACTION_BUCKETS, self.branches.len() + 1, BUCKETS_MAX)?;
-        wanted.names.push(bytes(name));
-        let until = Instant::now() + self.node.region.deadline(&self.options);
-        let granted = self.node.lock(&wanted, false, until, &self.options).await?;
-        // Commands have seen the time already.
-        granted.inspect(|it| self.add(bucket, &wanted, Granted { time_ms: 0, ..*it }));
-        Ok(granted.is_some())
+        // A new branch has the lock, but must still check the expiry time.
+        let extend = Step::Extend { name: bytes(name), time_ms: self.time_ms };
+        self.step(self.branch_of(name)?.1, extend).await
     }
 
     /// Returns a watch token for each entity. Call it before the first write.

@@ -186,7 +186,7 @@ impl Open {
     /// Returns the earliest expiry time of `names`. A missing entity has the time `if_missing`.
     pub(super) async fn first_expiry(
         &mut self,
-        names: Names,
+        names: impl IntoIterator<Item = Arc<[u8]>>,
         if_missing: Option<u64>,
     ) -> Result<Option<u64>> {
         let mut first = None;
