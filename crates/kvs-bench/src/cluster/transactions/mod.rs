@@ -124,19 +124,21 @@ async fn one_bucket(settings: &Settings, setup: Setup<'_>, report: &mut Report) 
         return Ok(());
     };
     for workload in ONE_BUCKET {
-        // A machine's speed varies by more than the goal from one run to the next, so both rings run at the same time.
-        let mut runs = [Vec::new(), Vec::new()];
+        // A machine's speed varies by more than the goal from one run to the next, so both rings run at the same time, and
+        // the run with the median ratio is reported.
+        let mut runs = Vec::new();
         for _ in 0..settings.runs {
             note(format_args!("{}, {} clients, both releases", workload.name, setup.clients));
             let earlier = Market::open(Setup { kvs, ..setup }).await?;
             let ours = Market::open(setup).await?;
             let both = try_join(earlier.measure(workload), ours.measure(workload)).await?;
-            runs.iter_mut().zip([both.0, both.1]).for_each(|(runs, run)| runs.push(run));
+            runs.push((both.0.cpu_ns, both.1.cpu_ns));
         }
-        let [earlier, ours] = runs.map(|runs| summarize(&runs));
+        runs.sort_by(|a, b| (a.1 / a.0).total_cmp(&(b.1 / b.0)));
+        let &(earlier, ours) = runs.get(runs.len() / 2).ok_or("there was no run")?;
         let what = format!("CPU per {}", workload.name);
-        let earlier = Some(("the earlier release".to_owned(), earlier.cpu_ns));
-        report.add(&what, "ns", earlier, ours.cpu_ns, Some(ONE_BUCKET_GOAL));
+        let earlier = Some(("the earlier release".to_owned(), earlier));
+        report.add(&what, "ns", earlier, ours, Some(ONE_BUCKET_GOAL));
     }
     Ok(())
 }
