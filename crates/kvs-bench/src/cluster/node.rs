@@ -6,7 +6,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::process::{self, Server, free_address};
+use super::process::{self, Server, listen};
 use crate::Result;
 
 /// A server. Dropping it kills the process and deletes its directory.
@@ -39,9 +39,10 @@ pub(super) struct Addresses {
 }
 
 impl Addresses {
-    /// Picks ports that are currently free.
+    /// Picks three different ports that are currently free.
     pub(super) fn free() -> Result<Self> {
-        Ok(Self { rpc: free_address()?, resp: free_address()?, http: free_address()? })
+        let (rpc, resp, http) = (listen()?, listen()?, listen()?);
+        Ok(Self { rpc: rpc.local_addr()?, resp: resp.local_addr()?, http: http.local_addr()? })
     }
 }
 

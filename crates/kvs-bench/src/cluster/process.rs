@@ -167,7 +167,12 @@ pub(super) async fn output_and_peak(command: &mut Command) -> Result<(String, u6
 
 /// Returns a loopback address whose port is currently free.
 pub(super) fn free_address() -> Result<SocketAddr> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
+    Ok(listen()?.local_addr()?)
+}
+
+/// Occupies a free port on the loopback address.
+pub(super) fn listen() -> Result<TcpListener> {
+    Ok(TcpListener::bind("127.0.0.1:0")?)
 }
 
 /// Returns the path of the `kvs` binary, which is next to this one.
