@@ -3,6 +3,7 @@
 use futures_util::future::{join, join_all};
 use kvs_collections::register::Condition;
 use kvs_core::entity::expiry::Expiry;
+use kvs_core::entity::expiry::ExpiryCondition::Always;
 use kvs_core::{DbaError, Outcome};
 use tokio::time::timeout;
 
@@ -261,6 +262,31 @@ async fn an_undeclared_key_is_not_seen_after_another_client_saw_it_expire() {
         assert_eq!(step.register::<i64>(&*long).get().await.unwrap(), Some(5));
         step.commit().await.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_read_sees_a_key_expire_that_a_transaction_is_keeping() {
+    // A sole replica reads without the lock.
+    let cluster = Cluster::seeded(1, 1).await;
+    let (entities, options, second) =
+        (cluster.entities(0), CallOptions::default(), Duration::from_secs(1));
+    let (register, hash) =
+        (entities.register::<i64>("{a}register"), entities.hash::<i64>("{a}hash"));
+    register.set_until(&5, Condition::Always, Expiry::After(second)).await.unwrap();
+    hash.put("field", &5).await.unwrap();
+    hash.expire(Expiry::After(second), Always).await.unwrap();
+
+    let names = ["{a}register", "{a}hash"];
+    let (step, _) = entities.transaction_on_demand(names, &Vec::new(), &options).await.unwrap();
+    cluster.clock.advance(2 * second);
+    let keep = async {
+        sleep(second / 10).await;
+        assert!(step.register::<i64>(names[0]).expire(Expiry::Never, Always).await.unwrap());
+        assert!(step.hash::<i64>(names[1]).expire(Expiry::Never, Always).await.unwrap());
+        step.commit().await.unwrap();
+    };
+    let (value, field) = join(join(register.get(), hash.get("field")), keep).await.0;
+    assert_eq!((value.unwrap(), field.unwrap()), (Some(5), Some(5)));
 }
 
 #[tokio::test(start_paused = true)]

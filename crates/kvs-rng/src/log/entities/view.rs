@@ -172,7 +172,7 @@ pub(crate) async fn header(
             header
         }
     };
-    Ok(Some(seen(driver, &bucket, header, options)))
+    Ok(seen(driver, &bucket, header, options))
 }
 
 /// Like [`header`], but only from the cache.
@@ -183,20 +183,24 @@ pub(crate) fn try_header(
 ) -> Option<Option<Vec<u8>>> {
     let (bucket, _) =
         driver.owned(name).filter(|(bucket, _)| has_all_writes(driver, bucket, name))?;
-    Some(seen(driver, &bucket, driver.buckets.cache.get(name)?, options))
+    seen(driver, &bucket, driver.buckets.cache.get(name)?, options)
 }
 
-/// Advances the reader's session, and returns the committed header unless it has expired.
+/// Advances the reader's session, and returns the committed header. Returns `None` if it has expired, because the holder of the
+/// lock may be extending its TTL.
 fn seen(
     driver: &Driver,
     bucket: &BucketLog,
     header: Option<Vec<u8>>,
     options: &CallOptions,
-) -> Option<Vec<u8>> {
+) -> Option<Option<Vec<u8>>> {
     if let Some(session) = &options.session {
         advance(session, bucket.id, bucket.lock().core.log().commit);
     }
-    header::unless_expired(header, || driver.env.clock.now_ms())
+    match header {
+        Some(_) => header::unless_expired(header, || driver.env.clock.now_ms()).map(Some),
+        None => Some(None),
+    }
 }
 
 /// Returns whether the stored rows and the committed entries add up to the state at the commit index.
