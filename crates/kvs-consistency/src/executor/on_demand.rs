@@ -15,8 +15,9 @@ impl Executor {
     /// Like [`transaction_if`](Self::transaction_if), but the transaction also locks any other entity that a command
     /// uses, and expiry sees one frozen time. `names` may be empty.
     ///
-    /// If it can't take a lock, its commit fails with a [retryable](kvs_core::DbaError::is_retryable) error. Begin again with the
-    /// [names](LockSet::names) that it has reached. A transaction without entities can't take any lock.
+    /// If it can't take a lock, or locks an entity that has expired since it began, its commit fails with a
+    /// [retryable](kvs_core::DbaError::is_retryable) error. Begin again with the [names](LockSet::names) that it has reached.
+    /// A transaction without entities can't take any lock.
     ///
     /// ```
     /// # use std::sync::Arc;

@@ -85,7 +85,7 @@ pub(crate) enum PartRefusal {
 pub(crate) enum Step {
     /// Runs an encoded command at the transaction's time. Reply: [`Ran`].
     Run { name: Bytes, command: Bytes, time_ms: u64 },
-    /// Adds an entity, unless its lock is taken or it has expired since the transaction's time. Reply: `bool`.
+    /// Adds an entity if its lock is free. If it has expired since the transaction's time, the branch can't commit. Reply: `bool`.
     Extend { name: Bytes, time_ms: u64 },
     /// Discards the writes. Reply: `()`.
     Discard,

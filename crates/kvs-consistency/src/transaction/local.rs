@@ -1,5 +1,6 @@
 //! Transactions on entities that this process owns.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard};
 
 use super::open::Open;
-use super::{Names, OpenTransaction, ended, may_span_buckets, record_build};
+use super::{Names, OpenTransaction, ended, may_span_buckets, record_build, retryable};
 use crate::protocol::BuildCommand;
 use crate::protocol::transaction::Unchanged;
 use crate::registry::{Command, Failure};
@@ -35,6 +36,8 @@ pub(crate) struct Local {
     env: Env,
     /// Replaces `env` once the time is frozen.
     frozen: OnceLock<Env>,
+    /// Whether an entity had expired when it was locked, but not at the frozen time. Another client may have seen that.
+    is_outdated: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -72,7 +75,8 @@ enum State {
 
 impl Local {
     pub(super) fn new(store: Arc<dyn EntityStore>, env: Env, open: Open) -> Self {
-        Self { store, env, frozen: OnceLock::new(), state: Mutex::new(State::Open(open)) }
+        let (frozen, is_outdated) = (OnceLock::new(), AtomicBool::new(false));
+        Self { store, env, frozen, is_outdated, state: Mutex::new(State::Open(open)) }
     }
 
     /// Makes all later commands see the time `now_ms`, unless it is frozen already.
@@ -132,6 +136,9 @@ impl Local {
     /// Ends the transaction, and returns its locks and writes unless it has failed.
     pub(super) async fn end(&self) -> Result<Open> {
         match std::mem::replace(&mut *self.state.lock().await, State::Ended) {
+            State::Open(_) if self.is_outdated.load(Ordering::Relaxed) => {
+                Err(retryable("a key that it didn't declare has expired while it ran"))
+            }
             State::Open(open) => Ok(open),
             State::Failed(error) => Err(error),
             State::Ended => Err(ended()),
@@ -171,8 +178,12 @@ impl OpenTransaction for Local {
     async fn try_lock(&self, name: &Arc<[u8]>) -> Result<bool> {
         let mut open = self.open().await?;
         match open.try_lock(&*self.store, name).await {
-            // Another client may have seen the entity expire. The caller begins again, at a later time.
-            Ok(true) => Ok(!self.has_expired(&mut open, [name.clone()]).await?),
+            Ok(true) => {
+                // Only the commit fails, so that the caller can begin again with all its names.
+                let has_expired = self.has_expired(&mut open, [name.clone()]).await?;
+                self.is_outdated.fetch_or(has_expired, Ordering::Relaxed);
+                Ok(true)
+            }
             // The caller begins again with this name, and so across buckets.
             Err(DbaError::Apart { .. }) if may_span_buckets(&*self.store) => Ok(false),
             locked => locked,

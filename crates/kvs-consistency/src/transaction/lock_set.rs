@@ -140,5 +140,5 @@ impl LockSet {
 }
 
 fn contended() -> DbaError {
-    retryable("a key that it didn't declare is locked by another command, or has just expired")
+    retryable("other commands hold the locks of keys that it didn't declare")
 }

@@ -37,7 +37,7 @@ pub trait OpenTransaction: Send + Sync + 'static {
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer>;
 
     /// Adds the entity `name` to the transaction. Returns `false` if that isn't possible now, for example because its
-    /// lock is taken, or because it has expired since the time was frozen.
+    /// lock is taken. If the entity has expired since the time was frozen, the commit fails with a retryable error.
     async fn try_lock(&self, _name: &Arc<[u8]>) -> Result<bool> {
         Ok(false)
     }

@@ -234,14 +234,15 @@ async fn a_watched_key_that_expires_during_the_wait_for_another_has_changed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_undeclared_key_is_not_seen_after_another_client_saw_it_expire() {
+async fn a_transaction_restarts_if_an_undeclared_key_has_expired_since_it_began() {
     let cluster = Cluster::seeded(3, 1).await;
     let (options, second) = (CallOptions::default(), Duration::from_secs(1));
     let names = cluster.strangers(3);
     let entities = cluster.entities(cluster.replicas(&names[0])[0]);
     // In the only bucket, in one of two branches, and in a new branch.
     for (declared, bucket) in [(1, 0), (2, 1), (2, 2)] {
-        let [short, long] = ["short", "long"].map(|it| format!("{{{}}}{it}", names[bucket]));
+        let [short, long, last] =
+            ["short", "long", "last"].map(|it| format!("{{{}}}{it}", names[bucket]));
         for (name, ttl) in [(&short, second), (&long, 60 * second)] {
             let register = entities.register::<i64>(name.as_str());
             register.set_until(&5, Condition::Always, Expiry::After(ttl)).await.unwrap();
@@ -251,14 +252,18 @@ async fn an_undeclared_key_is_not_seen_after_another_client_saw_it_expire() {
             entities.transaction_on_demand(declared, &Vec::new(), &options).await.unwrap();
         cluster.clock.advance(2 * second);
         assert_eq!(entities.register::<i64>(&*short).get().await.unwrap(), None);
-        let seen = step.register::<i64>(&*short).get().await;
-        assert!(seen.as_ref().is_err_and(DbaError::is_retryable), "{short}: {seen:?}");
-        step.commit().await.unwrap_err();
+        // The transaction continues, so that one restart declares all its keys.
+        step.register::<i64>(&*short).get().await.unwrap();
+        step.register::<i64>(&*last).set(&1).await.unwrap();
+        let error = step.commit().await.unwrap_err();
+        assert!(error.is_retryable() && error.outcome() == Outcome::NotApplied, "{short}: {error}");
+        assert!(locks.contains(last.as_bytes()));
 
         let (step, _) =
             entities.transaction_on_demand(locks.names(), &Vec::new(), &options).await.unwrap();
         cluster.clock.advance(2 * second);
         assert_eq!(step.register::<i64>(&*short).get().await.unwrap(), None);
+        assert_eq!(step.register::<i64>(&*last).get().await.unwrap(), None);
         assert_eq!(step.register::<i64>(&*long).get().await.unwrap(), Some(5));
         step.commit().await.unwrap();
     }

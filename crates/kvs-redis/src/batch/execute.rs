@@ -1,8 +1,8 @@
 //! Executes a batch on this node, in one transaction.
 //!
 //! A script or a `SORT` may use keys that it doesn't declare, so the transaction locks keys on demand. If such a lock is
-//! taken, the batch starts again with all keys that it has reached. It also starts again if its script was interrupted on the
-//! runtime's thread.
+//! taken, or its key has just expired, the batch starts again with all keys that it has reached. It also starts again if its script
+//! was interrupted on the runtime's thread.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
