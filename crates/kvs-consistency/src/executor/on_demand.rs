@@ -99,15 +99,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_undeclared_entity_does_not_expire_during_the_transaction() {
+    async fn an_undeclared_entity_that_expires_before_its_lock_fails_the_commit() {
         let (env, clock) = Env::manual(1_000, 7);
         let (kvs, options) = (executor(env), CallOptions::default());
         let lease = kvs.register::<u64>("lease");
         lease.set_until(&1, Condition::Always, Expiry::AtMs(2_000)).await.unwrap();
         let (step, _) = kvs.transaction_on_demand(["a"], &Vec::new(), &options).await.unwrap();
         clock.advance(Duration::from_secs(5));
-        assert_eq!(step.register::<u64>("lease").get().await.unwrap(), Some(1));
-        step.commit().await.unwrap();
         assert_eq!(lease.get().await.unwrap(), None);
+        assert_eq!(step.register::<u64>("lease").get().await.unwrap(), Some(1));
+        assert!(step.commit().await.unwrap_err().is_retryable());
     }
 }
