@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::entity::{Started, header};
+use kvs_core::entity::Started;
 use kvs_core::env::Env;
-use kvs_core::{Batch, CallOptions, Consistency, Dba, EntityStore, Key, Result};
+use kvs_core::{Batch, CallOptions, Consistency, EntityStore, Result};
 use tokio::time::timeout;
 
 use crate::registry::{Command, Failure};
@@ -24,27 +24,10 @@ pub(crate) async fn query_replica(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Option<Answer>> {
-    let is_linearizable = options.consistency == Consistency::Linearizable;
-    query_view(store, name, query, options, is_linearizable, env).await
-}
-
-/// Serves a query from a view that is fresh enough for `options`.
-async fn query_view(
-    store: &dyn EntityStore,
-    name: &[u8],
-    query: &Command,
-    options: &CallOptions,
-    is_linearizable: bool,
-    env: &Env,
-) -> Result<Option<Answer>> {
     for _ in 0..VIEWS_MAX {
         let Some(view) = store.snapshots().view(name, options).await? else { return Ok(None) };
         let (rows, defaults) = (view.rows(), CallOptions::default());
         let applied = query.clone().apply(rows, name, &defaults, env).await;
-        // A missing entity may have just expired, while the holder of its lock is extending its TTL.
-        if is_linearizable && !exists(&*view.rows(), name).await {
-            return Ok(None);
-        }
         if !view.end() {
             continue;
         }
@@ -54,15 +37,6 @@ async fn query_view(
         });
     }
     Ok(None)
-}
-
-/// Returns whether the entity `name` has a readable header that hasn't expired.
-async fn exists(rows: &dyn Dba, name: &[u8]) -> bool {
-    let found = match rows.try_get(name, &header::CLUSTERING) {
-        Some(found) => found,
-        None => rows.get(&Key::new(name, header::CLUSTERING)).await,
-    };
-    found.is_ok_and(|header| header.is_some())
 }
 
 /// Returns whether the owner should serve `command` without the lock, because it is a query that may wait for the disk. For cached
@@ -97,7 +71,7 @@ pub(super) async fn query_owner(
     let mut local = options.clone();
     (local.consistency, local.session) = (Consistency::Eventual, None);
     let patience = OWNER_VIEW_MAX.min(options.deadline.unwrap_or(Duration::MAX) / 4);
-    let read = timeout(patience, query_view(store, name, query, &local, true, env)).await;
+    let read = timeout(patience, query_replica(store, name, query, &local, env)).await;
     let Some(answer) = read.unwrap_or(Ok(None))? else { return Ok(None) };
     Ok(Some(super::submit(store, turn, StoredReply::new(0, answer), Batch::new(), Vec::new())?))
 }
