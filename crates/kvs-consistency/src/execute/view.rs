@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::entity::Started;
+use kvs_core::entity::{Started, Validity};
 use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Consistency, EntityStore, Result};
 use tokio::time::timeout;
@@ -24,12 +24,26 @@ pub(crate) async fn query_replica(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Option<Answer>> {
+    query_view(store, name, query, options, options.consistency, env).await
+}
+
+/// Serves a query from a view that is fresh enough for `options`. The caller has asked for `consistency`.
+async fn query_view(
+    store: &dyn EntityStore,
+    name: &[u8],
+    query: &Command,
+    options: &CallOptions,
+    consistency: Consistency,
+    env: &Env,
+) -> Result<Option<Answer>> {
     for _ in 0..VIEWS_MAX {
         let Some(view) = store.snapshots().view(name, options).await? else { return Ok(None) };
         let (rows, defaults) = (view.rows(), CallOptions::default());
         let applied = query.clone().apply(rows, name, &defaults, env).await;
-        if !view.end() {
-            continue;
+        match view.validate() {
+            Validity::Changed => continue,
+            Validity::Expired if consistency == Consistency::Linearizable => return Ok(None),
+            Validity::Valid | Validity::Expired => {}
         }
         return Ok(match applied {
             Err(failure) if failure.is_retryable() => None,
@@ -71,7 +85,7 @@ pub(super) async fn query_owner(
     let mut local = options.clone();
     (local.consistency, local.session) = (Consistency::Eventual, None);
     let patience = OWNER_VIEW_MAX.min(options.deadline.unwrap_or(Duration::MAX) / 4);
-    let read = timeout(patience, query_replica(store, name, query, &local, env)).await;
-    let Some(answer) = read.unwrap_or(Ok(None))? else { return Ok(None) };
+    let read = query_view(store, name, query, &local, Consistency::Linearizable, env);
+    let Some(answer) = timeout(patience, read).await.unwrap_or(Ok(None))? else { return Ok(None) };
     Ok(Some(super::submit(store, turn, StoredReply::new(0, answer), Batch::new(), Vec::new())?))
 }

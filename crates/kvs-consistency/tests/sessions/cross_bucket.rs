@@ -270,21 +270,39 @@ async fn a_transaction_restarts_if_an_undeclared_key_has_expired_since_it_began(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_get_does_not_see_a_key_expire_that_a_transaction_is_keeping() {
-    // A sole replica reads without the lock.
-    let cluster = Cluster::seeded(1, 1).await;
-    let (entities, options) = (cluster.entities(0), CallOptions::default());
-    let (register, second) = (entities.register::<i64>("key"), Duration::from_secs(1));
-    register.set_until(&5, Condition::Always, Expiry::After(second)).await.unwrap();
+async fn no_read_sees_a_key_expire_that_a_transaction_is_keeping() {
+    // A sole replica reads without the lock. So does an owner that has had to wait for the disk.
+    read_while_a_transaction_keeps_the_keys(1).await;
+    read_while_a_transaction_keeps_the_keys(3).await;
+}
 
-    let (step, _) = entities.transaction_on_demand(["key"], &Vec::new(), &options).await.unwrap();
+async fn read_while_a_transaction_keeps_the_keys(nodes: u16) {
+    let cluster = Cluster::seeded(nodes, 1).await;
+    let owner = cluster.replicas("{a}hash")[0];
+    let (entities, options, second) =
+        (cluster.entities(owner), CallOptions::default(), Duration::from_secs(1));
+    let (register, hash) =
+        (entities.register::<i64>("{a}register"), entities.hash::<i64>("{a}hash"));
+    register.set_until(&5, Condition::Always, Expiry::After(second)).await.unwrap();
+    hash.put("field", &5).await.unwrap();
+    hash.expire(Expiry::After(second), Always).await.unwrap();
+
+    let names = ["{a}register", "{a}hash"];
+    let (step, _) = entities.transaction_on_demand(names, &Vec::new(), &options).await.unwrap();
     cluster.clock.advance(2 * second);
+    let eventual = hash.clone().with(options.consistency(Consistency::Eventual));
+    assert_eq!(eventual.get("field").await.unwrap(), None, "an eventual read waits for no lock");
+
+    let store = cluster.logs(owner).entities();
+    store.prefetch().unwrap().observe(b"{a}hash", sleep(second / 100)).await;
     let keep = async {
         sleep(second / 10).await;
-        assert!(step.register::<i64>("key").expire(Expiry::Never, Always).await.unwrap());
+        assert!(step.register::<i64>(names[0]).expire(Expiry::Never, Always).await.unwrap());
+        assert!(step.hash::<i64>(names[1]).expire(Expiry::Never, Always).await.unwrap());
         step.commit().await.unwrap();
     };
-    assert_eq!(join(register.get(), keep).await.0.unwrap(), Some(5));
+    let (value, field) = join(join(register.get(), hash.get("field")), keep).await.0;
+    assert_eq!((value.unwrap(), field.unwrap()), (Some(5), Some(5)));
 }
 
 #[tokio::test(start_paused = true)]

@@ -106,7 +106,7 @@ pub use scope::{Scope, lay_over};
 pub use store::EntityStore;
 pub use turn::{Begun, Turn};
 pub use undo::Marked;
-pub use view::View;
+pub use view::{Validity, View};
 
 /// The former name of [`changelog`].
 pub use changelog as ledger;

@@ -49,8 +49,7 @@ pub(super) async fn prepare_counts(
         if let Some(bucket) = bucket.or(own.as_ref())
             && let Some(counts) = counts_for(bucket, batch)
         {
-            let (driver, bucket) = (driver.clone(), Some(bucket.clone()));
-            let rows = TailRows { driver, bucket, frozen_ms: None };
+            let rows = TailRows::new(driver, Some(bucket.clone()));
             updates.extend(counts.prepare(&rows, name, batch).await);
         }
     }

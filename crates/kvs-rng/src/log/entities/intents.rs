@@ -121,7 +121,7 @@ impl Driver {
         epoch: Epoch,
     ) -> Result<IntentTable> {
         let log = self.change_log(bucket.id)?;
-        let tail = TailRows { driver: self.clone(), bucket: Some(bucket.clone()), frozen_ms: None };
+        let tail = TailRows::new(self, Some(bucket.clone()));
         let (rows, mut table) = (Rows::new(Arc::new(tail), &log), IntentTable::new(epoch));
         let mut next = Some(scan());
         while let Some(scan) = next {

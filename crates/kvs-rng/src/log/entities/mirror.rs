@@ -7,7 +7,7 @@ use kvs_core::entity::{CountedRows, Counts, Held, Prefetch, Ranks, lay_over};
 use kvs_core::limits::check_clustering;
 use kvs_core::{Batch, CallOptions, Dba, Key, Page, Result, Scan, stream};
 
-use super::tail::{CommittedRows, refused, unless_expired};
+use super::tail::{CommittedRows, refused};
 use crate::log::bucket::{BucketLog, State};
 use crate::log::disk::rows;
 
@@ -41,7 +41,7 @@ impl Dba for MirrorRows {
         let stored =
             || rows::try_get(&driver.rows, bucket.id, bucket.now().generation, name, clustering);
         let found = unapplied.map(Ok).or_else(stored)?;
-        Some(found.map(|found| unless_expired(clustering, found, || driver.env.clock.now_ms())))
+        Some(found.map(|found| self.stored.expiry.apply(driver, clustering, found)))
     }
 
     fn prefetch(&self) -> Option<&Prefetch> {

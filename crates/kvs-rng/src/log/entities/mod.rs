@@ -194,7 +194,7 @@ impl Entities {
     }
 
     fn tail(&self) -> TailRows {
-        TailRows { driver: self.driver.clone(), bucket: None, frozen_ms: None }
+        TailRows::new(&self.driver, None)
     }
 
     /// Locks an entity if it is free, or if the previous command of the pipeline has left its lock.
@@ -399,7 +399,7 @@ impl EntityStore for Entities {
             .downcast_ref::<CommandGuard>()
             .filter(|guard| guard.participants.is_empty());
         let bucket = guard.map(|guard| guard.bucket.clone());
-        Arc::new(TailRows { bucket, ..self.tail() })
+        Arc::new(TailRows::new(&self.driver, bucket))
     }
 
     fn confirms_reads(&self) -> bool {
@@ -510,7 +510,7 @@ impl capability::Transactions for Entities {
     }
 
     fn rows_at(&self, now_ms: u64) -> Arc<dyn Dba> {
-        Arc::new(TailRows { frozen_ms: Some(now_ms), ..self.tail() })
+        Arc::new(self.tail().frozen_at(now_ms))
     }
 
     fn watch(&self, name: &Arc<[u8]>) -> Option<u64> {

@@ -74,7 +74,7 @@ pub(crate) struct SnapshotRows {
 
 impl SnapshotRows {
     fn committed(&self) -> CommittedRows {
-        CommittedRows { driver: self.driver.clone() }
+        CommittedRows::new(&self.driver)
     }
 
     /// Returns the old values of the rows in `range` that have changed since the snapshot, by clustering key. `None`

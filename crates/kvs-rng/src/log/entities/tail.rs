@@ -4,6 +4,7 @@
 //! them.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use kvs_core::entity::{CountedRows, Counts, Held, Prefetch, Ranks, RowKey, header, lay_over};
@@ -15,19 +16,49 @@ use crate::log::disk::rows;
 use crate::log::driver::Driver;
 
 /// A read-only view of the rows that are applied on this node.
-#[derive(Clone)]
 pub(crate) struct CommittedRows {
-    pub(crate) driver: Arc<Driver>,
+    pub(super) driver: Arc<Driver>,
+    pub(super) expiry: ExpiryFilter,
 }
 
 /// A read-only view of the rows as the owner's next command sees them: the applied rows, the overlay and the open batch.
-#[derive(Clone)]
 pub(crate) struct TailRows {
-    pub(crate) driver: Arc<Driver>,
+    pub(super) driver: Arc<Driver>,
     /// The bucket of all keys that will be read, if known.
-    pub(crate) bucket: Option<Arc<BucketLog>>,
+    bucket: Option<Arc<BucketLog>>,
+    pub(super) expiry: ExpiryFilter,
+}
+
+/// Hides the headers of expired entities.
+#[derive(Default)]
+pub(super) struct ExpiryFilter {
     /// The time that expiry sees, instead of the node's clock.
-    pub(crate) frozen_ms: Option<u64>,
+    frozen_ms: Option<u64>,
+    has_hidden: AtomicBool,
+}
+
+impl ExpiryFilter {
+    /// Returns `row`, unless it is the header of an expired entity.
+    pub(super) fn apply(
+        &self,
+        driver: &Driver,
+        clustering: &[u8],
+        row: Option<Vec<u8>>,
+    ) -> Option<Vec<u8>> {
+        if *clustering != header::CLUSTERING || row.is_none() {
+            return row;
+        }
+        let now_ms = || self.frozen_ms.unwrap_or_else(|| driver.env.clock.now_ms());
+        let live = header::unless_expired(row, now_ms);
+        if live.is_none() {
+            self.has_hidden.store(true, Ordering::Relaxed);
+        }
+        live
+    }
+
+    pub(super) fn has_hidden(&self) -> bool {
+        self.has_hidden.load(Ordering::Relaxed)
+    }
 }
 
 /// Reads a stored row of a bucket, even an expired header.
@@ -107,15 +138,9 @@ fn in_memory(
         .or_else(|| driver.buckets.cache.get_row(RowKey::new(epoch?.counter, name, clustering)))
 }
 
-/// Returns `row`, unless it is the header of an entity that has expired at `now_ms`.
-pub(super) fn unless_expired(
-    clustering: &[u8],
-    row: Option<Vec<u8>>,
-    now_ms: impl FnOnce() -> u64,
-) -> Option<Vec<u8>> {
-    match *clustering == header::CLUSTERING {
-        true => header::unless_expired(row, now_ms),
-        false => row,
+impl CommittedRows {
+    pub(super) fn new(driver: &Arc<Driver>) -> Self {
+        Self { driver: driver.clone(), expiry: ExpiryFilter::default() }
     }
 }
 
@@ -125,7 +150,7 @@ impl Dba for CommittedRows {
         key.check()?;
         let bucket = self.driver.bucket_of(key.partition()).await?;
         let found = stored(&self.driver, &bucket, key).await?;
-        Ok(unless_expired(key.clustering(), found, || self.driver.env.clock.now_ms()))
+        Ok(self.expiry.apply(&self.driver, key.clustering(), found))
     }
 
     async fn put_with(&self, _: &Key, _: Vec<u8>, _: &CallOptions) -> Result<()> {
@@ -157,12 +182,14 @@ impl Dba for CommittedRows {
 }
 
 impl TailRows {
-    fn committed(&self) -> CommittedRows {
-        CommittedRows { driver: self.driver.clone() }
+    pub(super) fn new(driver: &Arc<Driver>, bucket: Option<Arc<BucketLog>>) -> Self {
+        Self { driver: driver.clone(), bucket, expiry: ExpiryFilter::default() }
     }
 
-    fn now_ms(&self) -> u64 {
-        self.frozen_ms.unwrap_or_else(|| self.driver.env.clock.now_ms())
+    /// Makes expiry see `now_ms` instead of the node's clock.
+    pub(super) fn frozen_at(mut self, now_ms: u64) -> Self {
+        self.expiry.frozen_ms = Some(now_ms);
+        self
     }
 
     async fn bucket_of(&self, name: &[u8]) -> Result<Arc<BucketLog>> {
@@ -188,7 +215,7 @@ impl Dba for TailRows {
                 found
             }
         };
-        Ok(unless_expired(clustering, found, || self.now_ms()))
+        Ok(self.expiry.apply(&self.driver, clustering, found))
     }
 
     fn try_get(&self, name: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
@@ -199,7 +226,7 @@ impl Dba for TailRows {
             Some(value) => Ok(value),
             None => try_stored(&self.driver, bucket, name, clustering)?,
         };
-        Some(found.map(|found| unless_expired(clustering, found, || self.now_ms())))
+        Some(found.map(|found| self.expiry.apply(&self.driver, clustering, found)))
     }
 
     fn has_peers(&self) -> bool {
@@ -240,7 +267,8 @@ impl Dba for TailRows {
             let (range, order, limit) = (scan.remaining()?, scan.ordering(), scan.page_rows());
             // Read the overlay first: a write leaves it only after it is stored.
             let over = bucket.lock().unapplied_page(partition, range, order, limit);
-            let page = self.committed().scan_with(partition, &scan, options).await?;
+            let page =
+                CommittedRows::new(&self.driver).scan_with(partition, &scan, options).await?;
             if over.is_empty() { Ok(page) } else { lay_over(page, &scan, |_| Ok(over)) }
         })
         .await

@@ -13,13 +13,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::entity::{View, header};
+use kvs_core::entity::{Validity, View, header};
 use kvs_core::session::Reached;
 use kvs_core::{CallOptions, Consistency, Key, Result, Session};
 use tokio::time::{Instant, timeout_at};
 
 use super::mirror::MirrorRows;
-use super::tail::{CommittedRows, TailRows, stored};
+use super::tail::{CommittedRows, ExpiryFilter, TailRows, stored};
 use crate::hash::Bucket;
 use crate::layout::Layout;
 use crate::log::bucket::{BucketLog, State};
@@ -86,7 +86,7 @@ pub(crate) async fn begin(
         let (_, seen) = bucket.progress.seen();
         if let Some((seq, rows)) = mirror(driver, &bucket, at_least)? {
             let (name, session): (Arc<[u8]>, _) = (name.into(), options.session.clone());
-            return Ok(Some(View::new(rows.clone(), move || {
+            return Ok(Some(View::validated_by(rows.clone(), move || {
                 let is_unchanged = {
                     let state = bucket.lock();
                     // A single replica applies writes before it marks them as committed.
@@ -94,10 +94,7 @@ pub(crate) async fn begin(
                     let upto = if is_alone { u64::MAX } else { state.core.log().commit };
                     rows.is_valid(&state) && is_untouched(&bucket, &state, &name, seq, upto)
                 };
-                if let Some(session) = session.filter(|_| is_unchanged) {
-                    advance(&session, bucket.id, seq);
-                }
-                is_unchanged
+                end(is_unchanged, &rows.stored.expiry, session, (bucket.id, seq))
             })));
         }
         if timeout_at(until, bucket.progress.changed(seen)).await.is_err() {
@@ -126,24 +123,33 @@ fn of_tail(
             && log.commit >= at_least)
             .then_some((epoch, log.commit))?
     };
-    let rows = Arc::new(TailRows {
-        driver: driver.clone(),
-        bucket: Some(bucket.clone()),
-        frozen_ms: None,
-    });
+    let rows = Arc::new(TailRows::new(driver, Some(bucket.clone())));
     let (bucket, name, session) = (bucket.clone(), name.to_vec(), options.session.clone());
-    Some(View::new(rows, move || {
+    Some(View::validated_by(rows.clone(), move || {
         let is_unchanged = {
             let state = bucket.lock();
             state.core.serving() == Some(epoch)
                 && state.batched(&name).is_none()
                 && is_untouched(&bucket, &state, &name, seq, u64::MAX)
         };
-        if let Some(session) = session.filter(|_| is_unchanged) {
-            advance(&session, bucket.id, seq);
-        }
-        is_unchanged
+        end(is_unchanged, &rows.expiry, session, (bucket.id, seq))
     }))
+}
+
+/// Ends a view of a bucket at `seq`, and advances the reader's session if the view is valid.
+fn end(
+    is_unchanged: bool,
+    expiry: &ExpiryFilter,
+    session: Option<Session>,
+    (bucket, seq): (Bucket, u64),
+) -> Validity {
+    if !is_unchanged {
+        return Validity::Changed;
+    }
+    if let Some(session) = session {
+        advance(&session, bucket, seq);
+    }
+    if expiry.has_hidden() { Validity::Expired } else { Validity::Valid }
 }
 
 /// See [`Snapshots::header`](kvs_core::entity::capability::Snapshots::header). This works only with a
@@ -225,7 +231,7 @@ fn mirror(
         return Ok(None);
     }
     let counts = state.mirror_to_read(bucket.now().applied, &driver.buckets.ranks)?.counts.clone();
-    let (stored, bucket) = (CommittedRows { driver: driver.clone() }, bucket.clone());
+    let (stored, bucket) = (CommittedRows::new(driver), bucket.clone());
     Ok(Some((seq, Arc::new(MirrorRows { stored, bucket, counts }))))
 }
 
