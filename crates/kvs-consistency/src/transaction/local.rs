@@ -137,7 +137,7 @@ impl Local {
     pub(super) async fn end(&self) -> Result<Open> {
         match std::mem::replace(&mut *self.state.lock().await, State::Ended) {
             State::Open(_) if self.is_outdated.load(Ordering::Relaxed) => {
-                Err(retryable("a key that it didn't declare has expired while it ran"))
+                Err(retryable("an undeclared key expired during the transaction"))
             }
             State::Open(open) => Ok(open),
             State::Failed(error) => Err(error),

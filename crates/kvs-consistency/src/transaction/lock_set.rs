@@ -87,7 +87,7 @@ impl LockSet {
         self.0.lock().names.contains(name)
     }
 
-    /// Returns whether the open transaction can no longer commit. Its commit reports the reason.
+    /// Returns whether a command has failed the open transaction. Its commit reports the reason.
     pub fn has_failed(&self) -> bool {
         self.0.lock().failure.is_some()
     }
