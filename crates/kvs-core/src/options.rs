@@ -28,6 +28,19 @@ pub enum Consistency {
     All,
 }
 
+impl Consistency {
+    /// Returns whether a read sees every write that was acknowledged before it began.
+    ///
+    /// ```
+    /// use kvs_core::Consistency;
+    ///
+    /// assert!(Consistency::All.is_linearizable() && !Consistency::Session.is_linearizable());
+    /// ```
+    pub fn is_linearizable(self) -> bool {
+        matches!(self, Self::Linearizable | Self::All)
+    }
+}
+
 /// Options for one call.
 ///
 /// ```

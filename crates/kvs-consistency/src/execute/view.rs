@@ -24,16 +24,17 @@ pub(crate) async fn query_replica(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Option<Answer>> {
-    query_view(store, name, query, options, options.consistency, env).await
+    query_view(store, name, query, options, options.consistency.is_linearizable(), env).await
 }
 
-/// Serves a query from a view that is fresh enough for `options`. The caller has asked for `consistency`.
+/// Serves a query from a view that is fresh enough for `options`. An owner's query `is_linearizable` even with an eventual view,
+/// because a majority confirms it afterwards.
 async fn query_view(
     store: &dyn EntityStore,
     name: &[u8],
     query: &Command,
     options: &CallOptions,
-    consistency: Consistency,
+    is_linearizable: bool,
     env: &Env,
 ) -> Result<Option<Answer>> {
     for _ in 0..VIEWS_MAX {
@@ -42,7 +43,7 @@ async fn query_view(
         let applied = query.clone().apply(rows, name, &defaults, env).await;
         match view.validate() {
             Validity::Changed => continue,
-            Validity::Expired if consistency == Consistency::Linearizable => return Ok(None),
+            Validity::Expired if is_linearizable => return Ok(None),
             Validity::Valid | Validity::Expired => {}
         }
         return Ok(match applied {
@@ -85,7 +86,7 @@ pub(super) async fn query_owner(
     let mut local = options.clone();
     (local.consistency, local.session) = (Consistency::Eventual, None);
     let patience = OWNER_VIEW_MAX.min(options.deadline.unwrap_or(Duration::MAX) / 4);
-    let read = query_view(store, name, query, &local, Consistency::Linearizable, env);
+    let read = query_view(store, name, query, &local, true, env);
     let Some(answer) = timeout(patience, read).await.unwrap_or(Ok(None))? else { return Ok(None) };
     Ok(Some(super::submit(store, turn, StoredReply::new(0, answer), Batch::new(), Vec::new())?))
 }

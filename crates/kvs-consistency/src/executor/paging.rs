@@ -1,8 +1,8 @@
 //! Reads the pages of a stream from one snapshot.
 
+use kvs_core::Value;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::PAGE_ITEMS_MAX;
-use kvs_core::{Consistency, Value};
 
 use super::entity::Entity;
 use crate::registry::{Command, Failure};
@@ -46,8 +46,7 @@ impl Paging {
         query: Command,
         is_last: impl Fn(&P) -> bool,
     ) -> Result<P, Failure> {
-        let consistency = entity.options().consistency;
-        if !matches!(consistency, Consistency::Linearizable | Consistency::All) {
+        if !entity.options().consistency.is_linearizable() {
             return entity.run(query).await;
         }
         let moment = match self.snapshot {

@@ -141,7 +141,7 @@ impl NodeEntities {
                 return Ok(Some(applied.map_or_else(Answer::from, |(answer, _)| answer)));
             }
             // Only a sole replica can serve such a read, and it would have returned the header.
-            if options.consistency == Consistency::Linearizable {
+            if options.consistency.is_linearizable() {
                 return Ok(None);
             }
         }

@@ -272,11 +272,13 @@ async fn a_transaction_restarts_if_an_undeclared_key_has_expired_since_it_began(
 #[tokio::test(start_paused = true)]
 async fn no_read_sees_a_key_expire_that_a_transaction_is_keeping() {
     // A sole replica reads without the lock. So does an owner that has had to wait for the disk.
-    read_while_a_transaction_keeps_the_keys(1).await;
-    read_while_a_transaction_keeps_the_keys(3).await;
+    for consistency in [Consistency::Linearizable, Consistency::All] {
+        read_while_a_transaction_keeps_the_keys(1, consistency).await;
+        read_while_a_transaction_keeps_the_keys(3, consistency).await;
+    }
 }
 
-async fn read_while_a_transaction_keeps_the_keys(nodes: u16) {
+async fn read_while_a_transaction_keeps_the_keys(nodes: u16, consistency: Consistency) {
     let cluster = Cluster::seeded(nodes, 1).await;
     let owner = cluster.replicas("{a}hash")[0];
     let (entities, options, second) =
@@ -290,8 +292,13 @@ async fn read_while_a_transaction_keeps_the_keys(nodes: u16) {
     let names = ["{a}register", "{a}hash"];
     let (step, _) = entities.transaction_on_demand(names, &Vec::new(), &options).await.unwrap();
     cluster.clock.advance(2 * second);
-    let eventual = hash.clone().with(options.consistency(Consistency::Eventual));
-    assert_eq!(eventual.get("field").await.unwrap(), None, "an eventual read waits for no lock");
+    let read = async |consistency| {
+        let options = options.clone().consistency(consistency);
+        let (register, hash) = (register.clone().with(options.clone()), hash.clone().with(options));
+        let (value, field) = join(register.get(), hash.get("field")).await;
+        (value.unwrap(), field.unwrap())
+    };
+    assert_eq!(read(Consistency::Eventual).await, (None, None), "these reads wait for no lock");
 
     let store = cluster.logs(owner).entities();
     store.prefetch().unwrap().observe(b"{a}hash", sleep(second / 100)).await;
@@ -301,8 +308,7 @@ async fn read_while_a_transaction_keeps_the_keys(nodes: u16) {
         assert!(step.hash::<i64>(names[1]).expire(Expiry::Never, Always).await.unwrap());
         step.commit().await.unwrap();
     };
-    let (value, field) = join(join(register.get(), hash.get("field")), keep).await.0;
-    assert_eq!((value.unwrap(), field.unwrap()), (Some(5), Some(5)));
+    assert_eq!(join(read(consistency), keep).await.0, (Some(5), Some(5)));
 }
 
 #[tokio::test(start_paused = true)]

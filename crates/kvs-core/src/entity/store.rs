@@ -95,7 +95,7 @@ pub trait EntityStore: Send + Sync + 'static {
         None
     }
 
-    /// Like [`Snapshots::header`], without waiting. Returns `None` if the header isn't cached.
+    /// Like [`Snapshots::header`], without waiting. Also returns `None` if the header isn't cached.
     fn try_header(&self, _name: &[u8], _options: &CallOptions) -> Option<Option<Vec<u8>>> {
         None
     }

@@ -20,7 +20,8 @@ pub trait Snapshots: Send + Sync {
     async fn view(&self, name: &[u8], options: &CallOptions) -> Result<Option<View>>;
 
     /// Like [`view`](Self::view), for a query that needs only the [`header`](crate::entity::header) of the entity `name`.
-    /// `Some(None)` means that the entity doesn't exist, and `None` that the query needs a view or a command.
+    /// `Some(None)` means that the entity doesn't exist, and `None` that the query needs a view or a command. A linearizable
+    /// query of an [expired](crate::entity::Validity::Expired) entity needs a command.
     async fn header(&self, name: &[u8], options: &CallOptions) -> Result<Option<Option<Vec<u8>>>>;
 
     /// Starts a linearizable query without the entity's lock, or returns `None` unless this store is the owner. Any

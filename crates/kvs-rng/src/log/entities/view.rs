@@ -192,8 +192,8 @@ pub(crate) fn try_header(
     seen(driver, &bucket, driver.buckets.cache.get(name)?, options)
 }
 
-/// Advances the reader's session, and returns the committed header. Returns `None` if it has expired, because the holder of the
-/// lock may be extending its TTL.
+/// Advances the reader's session, and returns the result of [`header`]. A linearizable read of an expired header needs the lock,
+/// whose holder may be extending the TTL.
 fn seen(
     driver: &Driver,
     bucket: &BucketLog,
@@ -203,10 +203,10 @@ fn seen(
     if let Some(session) = &options.session {
         advance(session, bucket.id, bucket.lock().core.log().commit);
     }
-    match header {
-        Some(_) => header::unless_expired(header, || driver.env.clock.now_ms()).map(Some),
-        None => Some(None),
-    }
+    let expiry = ExpiryFilter::default();
+    let header = expiry.apply(driver, &header::CLUSTERING, header);
+    let needs_lock = expiry.has_hidden() && options.consistency.is_linearizable();
+    (!needs_lock).then_some(header)
 }
 
 /// Returns whether the stored rows and the committed entries add up to the state at the commit index.
