@@ -4,7 +4,8 @@ use futures_util::future::{join, join_all};
 use kvs_collections::register::Condition;
 use kvs_core::entity::expiry::Expiry;
 use kvs_core::entity::expiry::ExpiryCondition::Always;
-use kvs_core::{DbaError, Outcome};
+use kvs_core::entity::header;
+use kvs_core::{DbaError, Key, Outcome};
 use tokio::time::timeout;
 
 use super::transactions::{check, survive_partitions, transfer};
@@ -309,6 +310,28 @@ async fn read_while_a_transaction_keeps_the_keys(nodes: u16, consistency: Consis
         step.commit().await.unwrap();
     };
     assert_eq!(join(read(consistency), keep).await.0, (Some(5), Some(5)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pinned_snapshot_has_a_key_that_a_transaction_is_keeping() {
+    let cluster = Cluster::seeded(3, 1).await;
+    let owner = cluster.replicas("key")[0];
+    let (entities, store) = (cluster.entities(owner), cluster.logs(owner).entities());
+    let (options, second) = (CallOptions::default(), Duration::from_secs(1));
+    let register = entities.register::<i64>("key");
+    register.set_until(&5, Condition::Always, Expiry::After(second)).await.unwrap();
+
+    // The transaction gets the lock while the snapshot is waiting for a majority.
+    let begin = async {
+        let begun = entities.transaction_on_demand(["key"], &Vec::new(), &options).await;
+        cluster.clock.advance(2 * second);
+        begun.unwrap().0
+    };
+    let (reader, step) = join(store.snapshots().pin(Arc::from(*b"key"), &options), begin).await;
+    assert!(step.register::<i64>("key").expire(Expiry::Never, Always).await.unwrap());
+    step.commit().await.unwrap();
+    let snapshot = store.snapshots().pinned(reader.unwrap());
+    assert!(snapshot.get(&Key::new("key", header::CLUSTERING)).await.unwrap().is_some());
 }
 
 #[tokio::test(start_paused = true)]

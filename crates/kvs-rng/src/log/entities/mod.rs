@@ -573,11 +573,13 @@ impl capability::Snapshots for Entities {
     async fn pin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64> {
         let mut options = options.clone();
         (options.command, options.pending) = (None, None);
+        // Read the clock before taking the lock, whose next holder may extend a TTL that runs out meanwhile.
+        let now_ms = self.driver.env.clock.now_ms();
         // A no-op command confirms the ownership, and that all acknowledged writes are committed.
         if let Begun::Turn(turn) = self.begin(name.clone(), &options).await? {
             self.submit(turn, Batch::new(), Vec::new()).await?;
         }
-        let reader = snapshot::begin(&self.driver, &name).await?;
+        let reader = snapshot::begin(&self.driver, &name, now_ms).await?;
         self.driver.layouts.admit(&name, Usage::Read, options.restore).map(|()| reader)
     }
 

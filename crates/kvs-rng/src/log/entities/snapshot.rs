@@ -24,8 +24,9 @@ use crate::log::disk::{Work, rows};
 use crate::log::driver::Driver;
 use crate::log::error;
 
-/// Starts a snapshot of `name` that includes all committed writes, and returns the reader's id.
-pub(crate) async fn begin(driver: &Arc<Driver>, name: &[u8]) -> Result<u64> {
+/// Starts a snapshot of `name` that includes all committed writes, and returns the reader's id. The entity is absent if it had
+/// expired at `now_ms`.
+pub(crate) async fn begin(driver: &Arc<Driver>, name: &[u8], now_ms: u64) -> Result<u64> {
     let bucket = driver.bucket_of(name).await?;
     let reader = driver.env.random.next_u64();
     let (begun, has_begun) = oneshot::channel();
@@ -48,18 +49,24 @@ pub(crate) async fn begin(driver: &Arc<Driver>, name: &[u8]) -> Result<u64> {
         Ok(Ok(())) => {}
         _ => return Err(error::unavailable("it is shutting down, or its disk is too slow")),
     }
-    keep_header(driver, &bucket, name, reader).await?;
+    keep_header(driver, &bucket, name, reader, now_ms).await?;
     Ok(reader)
 }
 
 /// Saves the header, because the entity may expire during the read, and the engine then drops that row without going
 /// through the writer.
-async fn keep_header(driver: &Driver, bucket: &BucketLog, name: &[u8], reader: u64) -> Result<()> {
+async fn keep_header(
+    driver: &Driver,
+    bucket: &BucketLog,
+    name: &[u8],
+    reader: u64,
+    now_ms: u64,
+) -> Result<()> {
     let key = rows::key(bucket.id, bucket.now().generation, name, &header::CLUSTERING);
     let found = driver.rows.get(key.clone()).await?;
     let has_expired = |row: &[u8]| {
         let header = Envelope::decode(row).ok().map(|row| row.payload.to_vec());
-        header.is_some() && header::unless_expired(header, || driver.env.clock.now_ms()).is_none()
+        header.is_some() && header::unless_expired(header, || now_ms).is_none()
     };
     let row = (rows::inner(&key).to_vec(), found);
     driver.writer.snapshots.keep_for(bucket.id, reader, row, has_expired);
