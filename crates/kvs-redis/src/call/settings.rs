@@ -134,28 +134,27 @@ impl Server {
             RedisSettings::decode(Some(&Raw(stored)))
                 .is_ok_and(|it| it.database == self.database_0())
         };
-        own.is_ok()
+        own.is_ok_and(|is_drained| is_drained)
             && others.into_iter().all(|(_, reply)| match reply {
                 Ok(stored) => has_same_database(stored),
                 Err(error) => matches!(error, OwnerCallError::NoRegion { .. }),
             })
     }
 
-    /// Reads the stored settings, and applies them on this node.
-    pub(crate) async fn refresh_settings(self: &Arc<Self>) -> Result<(), DbaError> {
+    /// Reads the stored settings, and applies them on this node. Returns `false` if a connection is still using the old database 0.
+    pub(crate) async fn refresh_settings(self: &Arc<Self>) -> Result<bool, DbaError> {
         let mut delivery = self.settings.delivery.lock().await;
         let is_default = self.settings.get().unwrap_or_default() == RedisSettings::default();
         let settings = match !is_default || may_exist(&self.kvs, RedisSettings::NAME).await? {
             true => self.kvs.redis_settings().await?,
             false => RedisSettings::default(),
         };
-        self.install(&mut delivery, settings).await;
-        Ok(())
+        Ok(self.install(&mut delivery, settings).await)
     }
 
     async fn on_refresh(self: Arc<Self>) -> Option<Vec<u8>> {
-        self.refresh_settings().await.ok()?;
-        self.on_fetch()
+        let is_drained = self.refresh_settings().await.ok()?;
+        self.on_fetch().filter(|_| is_drained)
     }
 
     fn on_fetch(&self) -> Option<Vec<u8>> {
@@ -180,7 +179,7 @@ impl Server {
         match self.settings.confirmed() {
             Some(_) => {}
             None if is_local => self.settings.assume(settings),
-            None => self.install(&mut delivery, settings).await,
+            None => _ = self.install(&mut delivery, settings).await,
         }
         Some(())
     }
@@ -190,11 +189,12 @@ impl Server {
         self.kvs.entities().register(RedisSettings::NAME).with(options).get().await
     }
 
+    /// Applies `settings`, and returns the result of the [drain](Self::drain).
     async fn install(
         self: &Arc<Self>,
         delivery: &mut (Vec<Topic>, Vec<Background>),
         settings: RedisSettings,
-    ) {
+    ) -> bool {
         let has_new_database = self.database_0() != settings.database;
         let was_moving = self.is_moving();
         self.settings.set(Some(settings));
@@ -204,9 +204,8 @@ impl Server {
             notifications::report_gap(&self.messaging.pubsub.broker);
         }
         self.messaging.key_events.set_classes(flags.write_classes());
-        if has_new_database || settings.phase == MovePhase::Draining {
-            self.drain(settings.database).await;
-        }
+        let must_drain = has_new_database || settings.phase == MovePhase::Draining;
+        let is_drained = !must_drain || self.drain(settings.database).await;
         let topics = [(Topic::Commands, notifications::LETTERS), (Topic::Expiries, "x")];
         let topics =
             Vec::from_iter(topics.into_iter().filter(|it| flags.publishes(it.1)).map(|it| it.0));
@@ -220,16 +219,22 @@ impl Server {
             *delivery =
                 (topics, vec![following, Background::run(deliver(Arc::downgrade(self), events))]);
         }
+        is_drained
     }
 
     /// Waits until all connections use `database` as their database 0. Their blocked commands time out.
-    async fn drain(&self, database: Database) {
+    ///
+    /// It closes those that stay busy, unless that could lose the items of a running pop. Then it returns `false`.
+    async fn drain(&self, database: Database) -> bool {
         let started = Instant::now();
         loop {
             let mut clients = Vec::from_iter(self.clients().values().cloned());
             clients.retain(|client| client.activity().uses_other_database_0(database));
             if clients.is_empty() || started.elapsed() > DRAIN_MAX {
-                return clients.iter().for_each(|client| client.kill());
+                let (popping, others): (Vec<_>, Vec<_>) =
+                    clients.into_iter().partition(|client| client.activity().is_popping);
+                others.iter().for_each(|client| client.kill());
+                return popping.is_empty();
             }
             for client in clients {
                 client.wake.notify_one();

@@ -76,7 +76,7 @@ where
         replies: Vec::new(),
         writer,
         may_block: false,
-        pops: RunningPops::new(undelivered),
+        pops: RunningPops::new(client.info.clone(), undelivered),
         client,
         slot,
         login_deadline: None,

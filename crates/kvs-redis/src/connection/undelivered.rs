@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::call::{Client, Command, ReplyFuture, Server, database};
 use crate::commands::{PopRequest, put_back};
+use crate::state::ClientInfo;
 use crate::wire::{ErrorReply, Request, Response};
 
 /// The total size of the pops that a connection keeps. Beyond it, the oldest unconfirmed ones count as delivered, and a
@@ -50,11 +51,12 @@ pub(super) struct RunningPops {
     finished: u64,
     /// The pops to undo after the connection has closed.
     undelivered: Arc<Mutex<Undelivered>>,
+    client: Arc<ClientInfo>,
 }
 
 impl RunningPops {
-    pub(super) fn new(undelivered: Arc<Mutex<Undelivered>>) -> Self {
-        Self { pops: VecDeque::new(), latest: 0, begun: 0, finished: 0, undelivered }
+    pub(super) fn new(client: Arc<ClientInfo>, undelivered: Arc<Mutex<Undelivered>>) -> Self {
+        Self { pops: VecDeque::new(), latest: 0, begun: 0, finished: 0, undelivered, client }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -84,6 +86,7 @@ impl RunningPops {
         }
         client.blocking.get_or_insert_default();
         self.latest = self.begun;
+        self.client.activity().is_popping = true;
         if PopRequest::can_undo(command) {
             let database = database::of(client, Some(command));
             self.pops.push_back((
@@ -97,6 +100,9 @@ impl RunningPops {
     /// Records the end of the oldest request, and returns it if it is a pop that can be undone.
     pub(super) fn finish(&mut self) -> Option<PopRequest> {
         self.finished += 1;
+        if self.finished == self.latest {
+            self.client.activity().is_popping = false;
+        }
         self.pops.pop_front_if(|(number, _)| *number == self.finished).map(|(_, pop)| pop)
     }
 

@@ -57,6 +57,8 @@ pub(crate) struct Activity {
     /// `CLIENT NO-EVICT` and `CLIENT NO-TOUCH`, which only show in the flags.
     pub(crate) is_no_evict: bool,
     pub(crate) is_no_touch: bool,
+    /// Whether one of the client's running commands is a pop.
+    pub(crate) is_popping: bool,
     /// The state of the client's blocking commands.
     pub(crate) blocking: Weak<Blocking>,
 }

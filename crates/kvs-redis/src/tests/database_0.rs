@@ -151,6 +151,26 @@ async fn no_key_moves_while_a_node_still_uses_database_0() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_move_does_not_close_the_connection_of_a_slow_pop() {
+    let ring = Ring::start::<1>().await;
+    let (mut admin, mut worker) =
+        (Raw::connect(&ring.ports[0]).await, Raw::connect(&ring.ports[0]).await);
+    admin.prepare("RPUSH jobs job").await;
+    let lock = ring.nodes[0].entities().transaction(["jobs"], &Default::default()).await.unwrap();
+    worker.send("LPOP jobs\r\n").await;
+    eventually(async || admin.run("CLIENT LIST").await.contains("cmd=lpop")).await;
+    // This returns once the node has stopped waiting for its busy connections.
+    admin.prepare("RING.DATABASE 1 MOVE").await;
+    drop(lock);
+
+    // The pop may have reached its deadline.
+    let has_job = worker.words().await == ["job"];
+    move_keys(&ring.ports[0]).await;
+    assert_eq!(admin.run("LLEN jobs").await, if has_job { ":0\r\n" } else { ":1\r\n" });
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_commands_on_unnamed_keys_wait_for_the_move() {
     let mut ring = Ring::start::<1>().await;
     Raw::connect(&ring.ports[0]).await.prepare("MSET a 1 b 10; RPUSH list 2 1").await;

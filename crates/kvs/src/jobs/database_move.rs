@@ -140,7 +140,9 @@ impl Mover {
         };
         let is_drained = knows_members && self.port.refresh_all().await;
         if !is_drained {
-            tracing::warn!("a member doesn't respond, so the keys of database 0 are not moved");
+            tracing::warn!(
+                "a member doesn't respond, or is still running a pop, so the keys of database 0 are not moved"
+            );
         }
         Ok(is_drained)
     }
