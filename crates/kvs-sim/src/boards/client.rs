@@ -38,15 +38,11 @@ pub(crate) struct BoardClient {
 impl BoardClient {
     /// Returns `None` in a scenario that is about records, or that disables a rule unrelated to boards.
     pub(crate) fn new(world: &World, entities: &Executor, node: usize, name: &str) -> Option<Self> {
-        let Scenario { seed, once, without, .. } = *world.scenario;
+        let Scenario { seed, once, has_boards, without, .. } = *world.scenario;
         let draw = Draw::new(seed, &format!("board client {name}"));
         let (world, entities) = (world.clone(), entities.clone());
-        (!once && matches!(without, None | Some(Rule::ConfirmedTime))).then_some(Self {
-            world,
-            entities,
-            node,
-            draw,
-        })
+        (has_boards && !once && matches!(without, None | Some(Rule::ConfirmedTime)))
+            .then_some(Self { world, entities, node, draw })
     }
 
     /// Makes calls until the faults end.

@@ -47,13 +47,14 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
     };
     match rule {
         Rule::PreparedLocks => across_buckets(Vec::new()),
-        // All nodes lose power at once.
+        // All nodes lose power at once. That may lose the last writes within one bucket, such as those to a board.
         Rule::SyncedSteps => {
             let outage = |ms| {
                 let losses = (0..3).map(move |node| (ms, Fault::PowerLoss(node)));
                 losses.chain((0..3).map(move |node| (ms + 200, Fault::Start(node))))
             };
-            across_buckets([at(2_500), at(6_000)].into_iter().flat_map(outage).collect())
+            let faults = [at(2_500), at(6_000)].into_iter().flat_map(outage).collect();
+            Scenario { has_boards: false, ..across_buckets(faults) }
         }
         // The node that takes over has just been overwritten with the stale rows of a node that was down.
         Rule::OwnKind => {

@@ -72,6 +72,8 @@ pub struct Scenario {
     pub lasts_ms: u64,
     /// Whether clients use only records, and write each key once.
     pub once: bool,
+    /// Whether clients also write to the boards of every run, unless they use only records.
+    pub has_boards: bool,
     /// The only node that clients use, if restricted.
     pub only: Option<usize>,
     /// Whether many replica writes are then delayed by seconds or lost.
@@ -167,6 +169,7 @@ impl Scenario {
             collects_every: Duration::from_millis(collects_every),
             lasts_ms: DURATION_MS,
             once: false,
+            has_boards: true,
             only: None,
             late_stores: false,
             skips_outgoing: false,
@@ -198,6 +201,7 @@ impl Scenario {
             collects_every: NEVER,
             lasts_ms: 3_000,
             once: false,
+            has_boards: true,
             only: None,
             late_stores: false,
             skips_outgoing: false,
