@@ -5,6 +5,10 @@ use kvs_sim::operations::Operation::{self, *};
 use kvs_sim::random::Draw;
 use kvs_sim::scenario::Fault;
 use kvs_sim::{Scenario, run, workloads};
+use progress::assert_makes_progress;
+
+#[path = "support/progress.rs"]
+mod progress;
 
 /// Declares a test for each pinned seed, and the list of their operations.
 macro_rules! pinned {
@@ -64,12 +68,9 @@ fn run_during(seed: u64, operations: &[Operation]) {
     let last_start = spans.iter().map(|(_, ms)| ms.start).max();
     assert!(spans.iter().all(|(_, ms)| Some(ms.end) > last_start), "pin another seed: {spans:?}");
 
-    let acknowledged = run.world.workloads.acknowledged().into_iter();
-    let active = acknowledged.filter(|(_, writes)| *writes > 0).map(|(name, _)| name);
-    assert_eq!(
-        Vec::from_iter(active),
-        Vec::from_iter(workloads::names().filter(|it| *it != "http-shop"))
-    );
+    let all = Vec::from_iter(workloads::names().filter(|it| *it != "http-shop"));
+    assert_eq!(run.scenario.workloads, all);
+    assert_makes_progress(&run);
 }
 
 #[test]

@@ -246,6 +246,18 @@ impl Scenario {
         }
     }
 
+    /// Returns this scenario with the same faults, spread over `factor` times as long.
+    ///
+    /// ```
+    /// assert_eq!(kvs_sim::Scenario::calm(1).stretched(2).lasts_ms, 6_000);
+    /// ```
+    #[must_use]
+    pub fn stretched(mut self, factor: u64) -> Self {
+        self.lasts_ms *= factor;
+        self.faults.iter_mut().for_each(|(ms, _)| *ms *= factor);
+        self
+    }
+
     /// Returns whether any of the faults `matches`.
     pub fn has(&self, matches: impl Fn(&Fault) -> bool) -> bool {
         self.faults.iter().any(|(_, fault)| matches(fault))

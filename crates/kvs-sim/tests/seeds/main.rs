@@ -10,6 +10,10 @@ use kvs_sim::disk::{DiskFault, Hang, ReadError};
 use kvs_sim::rules::Rule;
 use kvs_sim::scenario::{Drill, Fault};
 use kvs_sim::{Run, Scenario, run};
+use progress::assert_makes_progress;
+
+#[path = "../support/progress.rs"]
+mod progress;
 
 fn report(run: &Run) -> String {
     let violations: Vec<_> = run.violations.iter().map(ToString::to_string).collect();
@@ -61,14 +65,7 @@ fn run_correctly(seed: u64) -> Run {
     let run = run(Scenario::new(seed, None));
     assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
     assert!(run.counts.done >= 100, "seed {seed}: nothing was done: {:?}", run.counts);
-    for (workload, writes) in run.world.workloads.acknowledged() {
-        // This seed pauses nodes during the first copies, and then fills all disks.
-        let is_starved = (seed, workload) == (35, "copies");
-        assert!(
-            writes > 0 || is_starved,
-            "seed {seed}: {workload} has no acknowledged write during the faults"
-        );
-    }
+    assert_makes_progress(&run);
     run
 }
 
@@ -261,7 +258,7 @@ in_parts!(http_orders_count_once_under_faults, u64, 1..=8, |seeds| {
     for seed in seeds {
         let run = run(Scenario::new(seed, None).with_http());
         assert!(run.violations.is_empty(), "{}", report(&run));
-        assert!(!run.world.workloads.acknowledged().contains(&("http-shop", 0)), "seed {seed}");
+        assert_makes_progress(&run);
     }
 });
 
