@@ -141,7 +141,7 @@ impl Server {
             })
     }
 
-    /// Reads the stored settings, and applies them on this node. Returns `false` if a connection is still using the old database 0.
+    /// Reads the stored settings, and applies them on this node. Returns `false` if a move must wait for a running pop.
     pub(crate) async fn refresh_settings(self: &Arc<Self>) -> Result<bool, DbaError> {
         let mut delivery = self.settings.delivery.lock().await;
         let is_default = self.settings.get().unwrap_or_default() == RedisSettings::default();
@@ -205,7 +205,7 @@ impl Server {
         }
         self.messaging.key_events.set_classes(flags.write_classes());
         let must_drain = has_new_database || settings.phase == MovePhase::Draining;
-        let is_drained = !must_drain || self.drain(settings.database).await;
+        let is_drained = !must_drain || self.drain(settings).await;
         let topics = [(Topic::Commands, notifications::LETTERS), (Topic::Expiries, "x")];
         let topics =
             Vec::from_iter(topics.into_iter().filter(|it| flags.publishes(it.1)).map(|it| it.0));
@@ -222,17 +222,19 @@ impl Server {
         is_drained
     }
 
-    /// Waits until all connections use `database` as their database 0. Their blocked commands time out.
+    /// Waits until all connections use the database 0 of `settings`. Their blocked commands time out.
     ///
-    /// It closes those that stay busy, unless that could lose the items of a running pop. Then it returns `false`.
-    async fn drain(&self, database: Database) -> bool {
+    /// It closes those that stay busy. While a move can still be cancelled, it spares a running pop instead, and returns `false`.
+    async fn drain(&self, settings: RedisSettings) -> bool {
+        let (database, can_cancel) = (settings.database, settings.phase == MovePhase::Draining);
         let started = Instant::now();
         loop {
             let mut clients = Vec::from_iter(self.clients().values().cloned());
             clients.retain(|client| client.activity().uses_other_database_0(database));
             if clients.is_empty() || started.elapsed() > DRAIN_MAX {
-                let (popping, others): (Vec<_>, Vec<_>) =
-                    clients.into_iter().partition(|client| client.activity().is_popping);
+                let (popping, others): (Vec<_>, Vec<_>) = clients
+                    .into_iter()
+                    .partition(|client| can_cancel && client.activity().is_popping);
                 others.iter().for_each(|client| client.kill());
                 return popping.is_empty();
             }

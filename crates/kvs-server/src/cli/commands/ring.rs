@@ -142,7 +142,7 @@ async fn redis_database(
         (database, is_moving) = server.redis_database(None, false).await?;
     }
     if wanted.is_some_and(|wanted| wanted != database) {
-        return Err(Failure::Refused("the move was cancelled because a member didn't respond, or was still running a pop; nothing was changed. Try again once `kvs ring status` shows all members up".to_owned()));
+        return Err(Failure::Refused("the move was cancelled because a member didn't respond, or was still running a pop; nothing was changed. Check that `kvs ring status` shows all members up, and try again".to_owned()));
     }
     let detail = match (is_moving, wanted) {
         (true, _) => "; keys are still moving there".to_owned(),
