@@ -27,7 +27,7 @@ pub(crate) async fn query_replica(
     query_view(store, name, query, options, options.consistency.is_linearizable(), env).await
 }
 
-/// Serves a query from a view that is fresh enough for `options`. An owner's query `is_linearizable` even with an eventual view,
+/// Serves a query from a view that is fresh enough for `options`. An owner's query is linearizable even with an eventual view,
 /// because a majority confirms it afterwards.
 async fn query_view(
     store: &dyn EntityStore,

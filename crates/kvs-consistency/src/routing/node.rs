@@ -24,7 +24,7 @@ use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
 use kvs_core::internal::staging::FenceWait;
-use kvs_core::{CallOptions, Consistency, Database, DbaError, EntityStore, Outcome, Result};
+use kvs_core::{CallOptions, Database, DbaError, EntityStore, Outcome, Result};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -56,7 +56,7 @@ const WAITER_READS_MAX: u16 = 32;
 ///
 /// If this node is the owner, a command runs directly, without being encoded. A query is served from the local replica
 /// without a lock, even if another node is the owner, provided that the replica is fresh enough for the query's
-/// [`Consistency`].
+/// [`Consistency`](kvs_core::Consistency).
 pub struct NodeEntities {
     region: EntityRegion,
     pub(super) store: Arc<dyn EntityStore>,
@@ -347,7 +347,7 @@ impl Entities for NodeEntities {
         if Command::is_listing(&command) || Command::is_lease(&command) {
             return self.run(name, Command::from_bytes(&command)?, options).await;
         }
-        if options.consistency != Consistency::Linearizable
+        if !options.consistency.is_linearizable()
             && let Some(answer) = self.query(name, &Command::from_bytes(&command)?, options).await?
         {
             return Ok(answer);
@@ -420,7 +420,7 @@ impl Entities for NodeEntities {
             (self.region.deadline(options), options.deadline.is_none());
         let (mut options, until) = (options.clone().deadline(deadline), Instant::now() + deadline);
         options.fails_if_fenced |= waits_for_fences;
-        if options.consistency != Consistency::Linearizable && command.is_shareable() {
+        if !options.consistency.is_linearizable() && command.is_shareable() {
             let nearby = Box::pin(timeout_at(
                 until - deadline / 2,
                 self.query_nearby(name, &command, &options),

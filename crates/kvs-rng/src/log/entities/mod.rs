@@ -573,7 +573,7 @@ impl capability::Snapshots for Entities {
     async fn pin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64> {
         let mut options = options.clone();
         (options.command, options.pending) = (None, None);
-        // Read the clock before taking the lock, whose next holder may extend a TTL that runs out meanwhile.
+        // Read the clock before taking the lock, whose next holder may extend a TTL that runs out during this call.
         let now_ms = self.driver.env.clock.now_ms();
         // A no-op command confirms the ownership, and that all acknowledged writes are committed.
         if let Begun::Turn(turn) = self.begin(name.clone(), &options).await? {
