@@ -72,7 +72,7 @@ pub struct Scenario {
     pub lasts_ms: u64,
     /// Whether clients use only records, and write each key once.
     pub once: bool,
-    /// Whether clients also write to the boards of every run, unless they use only records.
+    /// Whether the board clients run, unless `once` is set or a rule is disabled.
     pub has_boards: bool,
     /// The only node that clients use, if restricted.
     pub only: Option<usize>,
@@ -246,15 +246,17 @@ impl Scenario {
         }
     }
 
-    /// Returns this scenario with the same faults, spread over `factor` times as long.
+    /// Returns this scenario with the same faults, spread over `factor` times as long. The first one keeps its time.
     ///
     /// ```
     /// assert_eq!(kvs_sim::Scenario::calm(1).stretched(2).lasts_ms, 6_000);
     /// ```
     #[must_use]
     pub fn stretched(mut self, factor: u64) -> Self {
-        self.lasts_ms *= factor;
-        self.faults.iter_mut().for_each(|(ms, _)| *ms *= factor);
+        let first_ms = self.faults.first().map_or(0, |(ms, _)| *ms);
+        for ms in self.faults.iter_mut().map(|(ms, _)| ms).chain([&mut self.lasts_ms]) {
+            *ms += ms.saturating_sub(first_ms) * factor.saturating_sub(1);
+        }
         self
     }
 

@@ -4,20 +4,19 @@ use kvs_sim::{Run, run};
 
 /// Asserts that each workload has a write that was acknowledged during the faults.
 ///
-/// Dense faults can leave a workload's few buckets without a majority for the whole run. Such a workload must succeed when the same
-/// faults are further apart.
+/// Dense faults can leave a workload's few buckets without a majority for the whole run. That may starve one workload, which must
+/// then succeed when the same faults are further apart.
 pub(crate) fn assert_makes_progress(first: &Run) {
-    let mut starved = without_writes(first);
-    if starved.is_empty() {
-        return;
-    }
-    let (seed, second) = (first.scenario.seed, run(first.scenario.clone().stretched(3)));
-    assert_eq!(second.violations, [], "seed {seed}, stretched");
-    starved.retain(|name| without_writes(&second).contains(name));
+    let (seed, starved) = (first.scenario.seed, without_writes(first));
     assert!(
-        starved.is_empty(),
+        starved.len() <= 1,
         "seed {seed}: no acknowledged write during the faults: {starved:?}"
     );
+    if let Some(name) = starved.first() {
+        let second = run(first.scenario.clone().stretched(3));
+        assert_eq!(second.violations, [], "seed {seed}, stretched");
+        assert!(!without_writes(&second).contains(name), "seed {seed}: {name} is always starved");
+    }
 }
 
 fn without_writes(run: &Run) -> Vec<&'static str> {
