@@ -1,6 +1,7 @@
 //! Transactions that send each bucket its steps, and lock home last.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use futures_util::future::{join, join_all};
@@ -181,10 +182,13 @@ async fn the_waiters_for_one_key_leave_the_others_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_ttl_counts_from_the_end_of_a_long_wait() {
-    let (cluster, names) = cluster().await;
+    let (cluster, mut names) = cluster().await;
+    // Home waits without a timeout only if its bucket is the last.
+    let node = last_in_lock_order(cluster.entities(0), &names);
+    names.swap(0, node);
     let (entities, options, second) =
-        (cluster.entities(0), CallOptions::default(), Duration::from_secs(1));
-    let holder = cluster.entities(1).transaction([&*names[1]], &options).await.unwrap();
+        (cluster.entities(node), CallOptions::default(), Duration::from_secs(1));
+    let holder = entities.transaction([&*names[0]], &options).await.unwrap();
     let release = async {
         sleep(2 * second).await;
         cluster.clock.advance(2 * second);
@@ -200,4 +204,60 @@ async fn a_ttl_counts_from_the_end_of_a_long_wait() {
         .unwrap();
     home.transaction.commit().await.unwrap();
     assert_eq!(balances(&cluster, 2, &names).await, [7, 1, 0]);
+}
+
+/// Returns the index of the name whose bucket is locked last.
+fn last_in_lock_order(entities: &Executor, names: &[String]) -> usize {
+    let keys = names.iter().enumerate();
+    let keys = keys.map(|(step, name)| KeyUse { step, name: name.as_str().into(), is_hot: false });
+    let split = Split::new(entities, keys, &[]).unwrap();
+    names.iter().position(|name| name.as_bytes() == split.home_key()).unwrap()
+}
+
+/// Like [`Increments`], but takes some time, and counts its calls.
+#[derive(Clone, Default)]
+struct SlowIncrements {
+    delay: Duration,
+    calls: Arc<AtomicUsize>,
+}
+
+impl SlowIncrements {
+    fn serve(cluster: &Cluster, delay: Duration) -> Self {
+        let runner = Self { delay, ..Self::default() };
+        (0..3).for_each(|n| serve_steps(cluster.entities(n), "test", runner.clone()));
+        runner
+    }
+}
+
+#[async_trait]
+impl StepRunner for SlowIncrements {
+    async fn run(&self, names: &[u8], step: &Transaction, locks: &LockSet) -> Option<Vec<Bytes>> {
+        self.calls.fetch_add(1, Ordering::SeqCst);
+        sleep(self.delay).await;
+        Increments.run(names, step, locks).await
+    }
+}
+
+/// Its intent would only be discarded, and would delay the next waiter until that is too late as well.
+#[tokio::test(start_paused = true)]
+async fn a_part_that_has_waited_too_long_is_not_prepared() {
+    let (cluster, names) = cluster().await;
+    let runner = SlowIncrements::serve(&cluster, Duration::ZERO);
+    let holder =
+        cluster.entities(1).transaction([&*names[1]], &CallOptions::default()).await.unwrap();
+    let release = async {
+        sleep(Duration::from_millis(700)).await;
+        drop(holder);
+    };
+    let (sums, ()) = join(increment(cluster.entities(0), &names[..2], None), release).await;
+    assert_eq!((sums.unwrap(), runner.calls.load(Ordering::SeqCst)), (None, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attempt_with_slow_parts_is_not_repeated() {
+    let (cluster, names) = cluster().await;
+    let runner = SlowIncrements::serve(&cluster, Duration::from_millis(700));
+    assert_eq!(increment(cluster.entities(0), &names, None).await.unwrap(), None);
+    assert_eq!(runner.calls.load(Ordering::SeqCst), 2);
+    assert_eq!(balances(&cluster, 2, &names).await, [0; 3]);
 }

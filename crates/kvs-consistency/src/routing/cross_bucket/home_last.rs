@@ -4,7 +4,7 @@
 //! its steps and decide. So a hot entity at home is locked as briefly as in a transaction within one bucket.
 //!
 //! Parts wait for their locks in the order of their buckets. If home isn't the last of those, its wait may deadlock, and is therefore
-//! short. If all attempts are busy, or a part is declined, the caller falls back to the ordinary protocol.
+//! short. If all attempts are busy, or a part is declined or late, the caller falls back to the ordinary protocol.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -82,11 +82,17 @@ struct Attempt {
     home_timeout: Option<Duration>,
     /// The deadline of all attempts.
     until: Instant,
+    /// When the transaction's time becomes too old.
+    stale_at: Instant,
 }
 
 impl Attempt {
     fn remaining(&self, options: &CallOptions) -> CallOptions {
         options.clone().deadline(self.until.saturating_duration_since(Instant::now()))
+    }
+
+    fn is_stale(&self) -> bool {
+        Instant::now() >= self.stale_at
     }
 }
 
@@ -118,10 +124,9 @@ impl CrossBucket {
             concurrent.into_iter().chain(HOME_TIMEOUTS.map(|it| (false, it)))
         {
             let home_timeout = (!parts.is_in_order).then(|| self.region.stretch(timeout));
-            match self
-                .attempt(&parts, Attempt { is_concurrent, home_timeout, until }, &options)
-                .await
-            {
+            let stale_at = Instant::now() + self.region.stretch(TIME_AGE_MAX);
+            let attempt = Attempt { is_concurrent, home_timeout, until, stale_at };
+            match self.attempt(&parts, attempt, &options).await {
                 Ok(begun) => return Ok(Some(begun)),
                 Err(Stop::Refused(PartRefusal::Busy)) => {}
                 Err(
@@ -141,7 +146,7 @@ impl CrossBucket {
         options: &CallOptions,
     ) -> Result<Begun, Stop> {
         let reservation = self.branches.reserve(self.log_of_part(&parts.home)?).ok_or(DECLINED)?;
-        let (shared, time_ms, started) = (parts.clone(), self.env.clock.now_ms(), Instant::now());
+        let (shared, time_ms) = (parts.clone(), self.env.clock.now_ms());
         let mut intents = Intents {
             node: self.clone(),
             options: options.clone(),
@@ -159,9 +164,7 @@ impl CrossBucket {
         let transaction = self
             .lock_part(&parts.home, time_ms, attempt.home_timeout, &attempt.remaining(options))
             .await?;
-        if !self.branches.is_intact(&intents.reservation)
-            || started.elapsed() > self.region.stretch(TIME_AGE_MAX)
-        {
+        if !self.branches.is_intact(&intents.reservation) || attempt.is_stale() {
             return Err(BUSY);
         }
         Ok((Arc::new(HomeBranch { transaction, intents: Mutex::new(Some(intents)) }), results))
@@ -205,8 +208,9 @@ impl CrossBucket {
         options: &CallOptions,
     ) -> Result<PreparedPart, Stop> {
         let runner = self.ports.read().get(&part.port).cloned().ok_or(DECLINED)?;
-        let transaction =
-            self.lock_part(&part, prepare.time_ms, (!waits).then_some(TRY_MAX), options).await?;
+        // After a longer wait, the intent would only be discarded, and make the next waiter late too.
+        let timeout = if waits { self.region.stretch(TIME_AGE_MAX) } else { TRY_MAX };
+        let transaction = self.lock_part(&part, prepare.time_ms, Some(timeout), options).await?;
         let results = runner(part.steps, transaction.clone(), names_of(&part.names)).await;
         let size = |results: &Vec<Bytes>| results.iter().map(|it| it.0.len()).sum::<usize>();
         let results = results.filter(|it| size(it) <= RESULTS_BYTES_MAX).ok_or(DECLINED)?;
@@ -255,8 +259,13 @@ impl Intents {
                 self.branches.push(BranchId { log: log.clone(), id: prepared.id });
                 self.written_bytes += prepared.written_bytes;
             }
-            for reply in replies {
-                results.push(reply?.1.results);
+            let appended = replies
+                .into_iter()
+                .try_for_each(|reply| reply.map(|(_, prepared)| results.push(prepared.results)));
+            match appended {
+                // Another attempt would meet the same queues and the same disks.
+                Ok(()) | Err(Stop::Refused(_)) if attempt.is_stale() => return Err(DECLINED),
+                appended => appended?,
             }
         }
         Ok(results)
