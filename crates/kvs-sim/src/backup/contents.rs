@@ -1,11 +1,13 @@
 //! All data of a cluster, read without the backup code.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures_util::TryStreamExt;
 use kvs::Kvs;
 use kvs_core::entity::{EntityName, header};
-use kvs_core::{CallOptions, Database, RecordPlace, Result};
+use kvs_core::{Batch, CallOptions, Database, Dba, RecordPlace, Result, RowKind, Store};
+use kvs_feed::Feed;
 
 use crate::clock::SKEW_MAX_MS;
 use crate::probes::Probed;
@@ -70,9 +72,8 @@ impl Contents {
         let names: Vec<EntityName> = kvs.entities().all_databases().names("").try_collect().await?;
         for EntityName { name, .. } in &names {
             if let (database, FINALS) = Database::split(name) {
-                let feed = kvs.database(database).feed::<String>(FINALS);
-                let closings = feed.all(None).map_ok(|it| (it.value.into_bytes(), Vec::new()));
-                let mut rows: Vec<_> = closings.try_collect().await?;
+                let closings = read_feed(kvs, name).await?.into_iter();
+                let mut rows = Vec::from_iter(closings.map(|it| (it.into_bytes(), Vec::new())));
                 rows.sort();
                 let key = format!("finals of database {database}");
                 all.0.insert(key, Stored { rows, expires_at_ms: None });
@@ -125,6 +126,15 @@ impl Contents {
         });
         moved.collect()
     }
+}
+
+/// Decodes the rows of the feed with the stored name `name`. Its commands are refused in a ring that was saved during a move.
+async fn read_feed(kvs: &Kvs, name: &[u8]) -> Result<Vec<String>> {
+    let rows = kvs.entities().all_databases().rows_of(name).try_concat().await?;
+    let batch = rows.into_iter().fold(Batch::new(), |batch, (key, value)| batch.put(key, value));
+    let copy = Arc::new(Store::memory().rows(RowKind::Entity));
+    copy.write(FINALS, batch).await?;
+    Feed::<String>::new(copy, FINALS).all(None).map_ok(|it| it.value).try_collect().await
 }
 
 /// Reads the name and the contents of each file in the directory with the stored name `directory`.
