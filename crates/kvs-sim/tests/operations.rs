@@ -211,3 +211,16 @@ fn a_starting_node_rebuilds_again_if_its_new_store_is_damaged() {
     let scenario = Scenario::new(28_138, Some(3)).during(&[Move, Rebalance, Import]);
     assert_eq!(run(scenario.with_shipping().with_bad_disk()).violations, []);
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_standby_that_is_promoted_during_a_move_has_all_closings() {
+    let scenario = Scenario::new(930_079, None).during(&[MassExpiry, Move, Import]);
+    assert_eq!(run(scenario.with_shipping()).violations, []);
+}
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn orders_for_the_same_keys_commit_although_their_syncs_are_slow() {
+    assert_eq!(run(Scenario::new(940_156, None).with_http()).violations, []);
+}
