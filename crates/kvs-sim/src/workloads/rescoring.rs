@@ -2,6 +2,7 @@
 //! They also replace boards that nobody else writes, which must never conflict.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join3;
@@ -9,6 +10,7 @@ use kvs_consistency::Board;
 use kvs_core::{Consistency, Outcome};
 use kvs_sort::board::{BoardError, Column, Rules, Submission};
 use parking_lot::Mutex;
+use tokio::time::sleep;
 
 use super::{Context, Workload};
 use crate::retry::eventually;
@@ -47,14 +49,18 @@ async fn replace(context: &Context, version: i64) -> Result<u64, BoardError> {
 }
 
 impl Rescoring {
-    async fn rescore(&self, context: &Context) {
+    /// Replaces the shared board. Returns whether that has failed after a later replacement began, which aborts it.
+    async fn rescore(&self, context: &Context) -> bool {
         let (version, began_ms) = (context.world.next_id() as i64, context.world.time.ms());
         self.versions.lock().insert(version, Version { began_ms, result: Err(Outcome::Unknown) });
         let result = replace(context, version)
             .await
+            .inspect_err(|error| tracing::info!(version, %error, "a replacement failed"))
             .map(|_| context.world.time.ms())
             .map_err(|it| it.outcome());
-        self.versions.lock().insert(version, Version { began_ms, result });
+        let mut versions = self.versions.lock();
+        versions.insert(version, Version { began_ms, result });
+        result.is_err() && versions.keys().next_back() != Some(&version)
     }
 
     /// Replaces a new board slowly, so that its bucket may get another owner before the end.
@@ -94,9 +100,13 @@ impl Rescoring {
 impl Workload for Rescoring {
     async fn work(&self, context: &Context) {
         let writer = async {
+            let pause_ms = 600 * context.world.scenario.nodes as u64;
             while context.is_working() {
-                self.rescore(context).await;
-                context.pause(600 * context.world.scenario.nodes as u64).await;
+                // Without a backoff, writers on a slow disk would keep aborting each other.
+                if self.rescore(context).await {
+                    sleep(Duration::from_millis(pause_ms)).await;
+                }
+                context.pause(pause_ms).await;
             }
         };
         let reader = async {
