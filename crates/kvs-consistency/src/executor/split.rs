@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::idempotency::IdempotentRequest;
 use kvs_core::{CallOptions, Database, Result};
+use tokio::time::Instant;
 
 use super::{Executor, Transaction};
 use crate::protocol::KeyCommand;
@@ -93,6 +94,7 @@ pub struct Split {
     others: Vec<Group>,
     /// Whether home's bucket is the last.
     is_in_order: bool,
+    created: Instant,
 }
 
 /// A transaction whose other buckets are prepared.
@@ -152,12 +154,21 @@ impl Split {
             home,
             others: groups.into_values().collect(),
             is_in_order,
+            created: Instant::now(),
         })
     }
 
     /// Returns a key of home.
     pub fn home_key(&self) -> &[u8] {
         self.home.names.first().map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the `options` for the ordinary transaction, without the time that this one has used. A node that has forwarded the
+    /// transaction then still gets its error.
+    pub fn fallback_options(&self, options: &CallOptions) -> CallOptions {
+        let mut options = options.clone();
+        options.deadline = options.deadline.map(|it| it.saturating_sub(self.created.elapsed()));
+        options
     }
 
     /// Prepares the other buckets, and locks home. `encode` returns the steps with the given indexes for the [`StepRunner`] of
@@ -187,7 +198,13 @@ impl Split {
             (self.home.part(once, None), self.others.iter().any(|it| it.is_hot));
         let names = names_of(&home.names);
         let beginning = Box::pin(node.begin_home_last(
-            Parts { home, others, is_in_order: self.is_in_order, is_contended },
+            Parts {
+                home,
+                others,
+                is_in_order: self.is_in_order,
+                is_home_hot: self.home.is_hot,
+                is_contended,
+            },
             &options,
         ));
         let Some((open, results)) = beginning.await? else { return Ok(None) };

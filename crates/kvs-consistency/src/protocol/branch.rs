@@ -35,7 +35,8 @@ pub(crate) enum Request {
     Finish { id: u64, commits: bool },
     /// Asks the home `id` whether the intent of `branch` counts. Reply: `bool`, or `None` while the transaction may still commit.
     Resolve { id: u64, branch: u64 },
-    /// Locks, runs and prepares a part at the transaction's time, without a lease. Reply: [`PreparedPart`] or [`PartRefusal`].
+    /// Locks, runs and prepares a part at the transaction's time, without a lease. Even a part that `waits` for its locks does so
+    /// only for about 500 ms. Reply: [`PreparedPart`] or [`PartRefusal`].
     Part { part: Part, prepare: Prepare, waits: bool },
 }
 

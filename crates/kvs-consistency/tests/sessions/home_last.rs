@@ -206,11 +206,15 @@ async fn a_ttl_counts_from_the_end_of_a_long_wait() {
     assert_eq!(balances(&cluster, 2, &names).await, [7, 1, 0]);
 }
 
-/// Returns the index of the name whose bucket is locked last.
-fn last_in_lock_order(entities: &Executor, names: &[String]) -> usize {
+/// Like [`split`], but no name is hot, so home is the bucket that is locked last.
+fn cold_split(entities: &Executor, names: &[String]) -> Split {
     let keys = names.iter().enumerate();
     let keys = keys.map(|(step, name)| KeyUse { step, name: name.as_str().into(), is_hot: false });
-    let split = Split::new(entities, keys, &[]).unwrap();
+    Split::new(entities, keys, &[]).unwrap()
+}
+
+fn last_in_lock_order(entities: &Executor, names: &[String]) -> usize {
+    let split = cold_split(entities, names);
     names.iter().position(|name| name.as_bytes() == split.home_key()).unwrap()
 }
 
@@ -254,10 +258,49 @@ async fn a_part_that_has_waited_too_long_is_not_prepared() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_attempt_with_slow_parts_is_not_repeated() {
+async fn an_attempt_with_slow_parts_is_repeated_only_for_a_hot_home() {
+    let (cluster, mut names) = cluster().await;
+    let node = last_in_lock_order(cluster.entities(0), &names);
+    names.swap(0, node);
+    let (entities, options) = (cluster.entities(node), CallOptions::default());
+    let encode =
+        |steps: &[usize]| Vec::from_iter(steps.iter().map(|it| names[*it].clone())).to_bytes();
+    // The two parts first run at once. Each later attempt stops after the first of them.
+    for (split, calls) in [(cold_split(entities, &names), 2), (split(entities, &names), 4)] {
+        let runner = SlowIncrements::serve(&cluster, Duration::from_millis(700));
+        assert!(split.begin("test", &encode, None, &options).await.unwrap().is_none());
+        assert_eq!(runner.calls.load(Ordering::SeqCst), calls);
+        assert_eq!(balances(&cluster, 2, &names).await, [0; 3]);
+    }
+}
+
+/// Ordinary transactions hold the hot key much longer, so that the next ones would find it taken as well.
+#[tokio::test(start_paused = true)]
+async fn a_stall_at_home_causes_no_fallback() {
+    let (cluster, mut names) = cluster().await;
+    let node = (last_in_lock_order(cluster.entities(0), &names) + 1) % 3;
+    names.swap(0, node);
+    let entities = cluster.entities(node);
+    let holder = entities.transaction([&*names[0]], &CallOptions::default()).await.unwrap();
+    let release = async {
+        sleep(Duration::from_millis(1_500)).await;
+        drop(holder);
+    };
+    assert_eq!(join(increment(entities, &names, None), release).await.0.unwrap().unwrap(), [1; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fallback_fails_within_the_deadline() {
     let (cluster, names) = cluster().await;
-    let runner = SlowIncrements::serve(&cluster, Duration::from_millis(700));
-    assert_eq!(increment(cluster.entities(0), &names, None).await.unwrap(), None);
-    assert_eq!(runner.calls.load(Ordering::SeqCst), 2);
-    assert_eq!(balances(&cluster, 2, &names).await, [0; 3]);
+    let (entities, deadline) = (cluster.entities(0), Duration::from_secs(2));
+    let _holder =
+        cluster.entities(1).transaction([&*names[1]], &CallOptions::default()).await.unwrap();
+    let (split, encode) =
+        (split(entities, &names[..2]), |_: &[usize]| names[1..2].to_vec().to_bytes());
+    let (options, started) = (CallOptions::default().deadline(deadline), Instant::now());
+    assert!(split.begin("test", &encode, None, &options).await.unwrap().is_none());
+    let options = split.fallback_options(&options);
+    let error = entities.transaction([&*names[0], &*names[1]], &options).await.err().unwrap();
+    assert_eq!(error.outcome(), Outcome::NotApplied);
+    assert!(started.elapsed() <= deadline, "{:?}", started.elapsed());
 }

@@ -50,7 +50,8 @@ impl Message {
         {
             return Ok(response);
         }
-        execute::run(entities, steps, once, options).await
+        let fallback = plan.map(|it| it.fallback_options(options));
+        execute::run(entities, steps, once, fallback.as_ref().unwrap_or(options)).await
     }
 }
 

@@ -119,12 +119,15 @@ impl Batch {
         options: &CallOptions,
         reply: &mut Reply,
     ) -> Committed {
+        let mut fallback = None;
         if let Some(split) = self.split(server, options) {
             match Box::pin(self.write_split(&split, server, options, reply)).await {
                 Ok(false) => *reply = self.reply(),
                 committed => return Ok(committed.map(drop)),
             }
+            fallback = Some(split.fallback_options(options));
         }
+        let options = fallback.as_ref().unwrap_or(options);
         let (mut undeclared, started) = (BTreeSet::new(), Instant::now());
         let (time, mut restarted) = (running_time(options), started);
         loop {

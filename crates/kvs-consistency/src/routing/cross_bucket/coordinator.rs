@@ -155,7 +155,7 @@ impl CrossBucket {
         options: &CallOptions,
     ) -> Result<Option<Granted>> {
         let Wanted { log, names, unchanged } = wanted.clone();
-        let options = options.clone().deadline(until.saturating_duration_since(Instant::now()));
+        let options = remaining(options, until);
         self.ask(&log, Request::Lock { names, unchanged, waits }, &options).await
     }
 
@@ -497,6 +497,11 @@ pub(super) fn not_applied(error: DbaError) -> DbaError {
         Outcome::NotApplied => error,
         Outcome::Unknown => retryable(Outcome::Unknown.remove_from(&reason_of(error))),
     }
+}
+
+/// Returns `options` with the time that is left `until` a deadline.
+pub(super) fn remaining(options: &CallOptions, until: Instant) -> CallOptions {
+    options.clone().deadline(until.saturating_duration_since(Instant::now()))
 }
 
 fn no_ring() -> DbaError {

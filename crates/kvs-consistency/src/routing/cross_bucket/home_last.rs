@@ -4,7 +4,8 @@
 //! its steps and decide. So a hot entity at home is locked as briefly as in a transaction within one bucket.
 //!
 //! Parts wait for their locks in the order of their buckets. If home isn't the last of those, its wait may deadlock, and is therefore
-//! short. If all attempts are busy, or a part is declined or late, the caller falls back to the ordinary protocol.
+//! short. The caller falls back to the ordinary protocol if all attempts are busy, if a part is declined, or if the parts take longer
+//! than [`TIME_AGE_MAX`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,11 +20,11 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::CrossBucket;
-use super::coordinator::{Phase, not_applied};
+use super::coordinator::{Phase, not_applied, remaining};
 use crate::protocol::branch::{
     BYTES_MAX, Part, PartRefusal, Prepare, PreparedPart, Request, Step, check_bytes,
 };
-use crate::protocol::transaction::{names_of, unchanged_of};
+use crate::protocol::transaction::{Unchanged, names_of, unchanged_of};
 use crate::registry::Command;
 use crate::reply::Answer;
 use crate::transaction::{Local, Names, OpenTransaction, Reservation, TRY_MAX, ended};
@@ -52,6 +53,8 @@ pub(crate) struct Parts {
     pub(crate) others: Vec<Part>,
     /// Whether home's bucket follows all of those.
     pub(crate) is_in_order: bool,
+    /// Whether many clients share one of home's keys.
+    pub(crate) is_home_hot: bool,
     /// Whether one of the others is likely to find its locks taken.
     pub(crate) is_contended: bool,
 }
@@ -87,10 +90,6 @@ struct Attempt {
 }
 
 impl Attempt {
-    fn remaining(&self, options: &CallOptions) -> CallOptions {
-        options.clone().deadline(self.until.saturating_duration_since(Instant::now()))
-    }
-
     fn is_stale(&self) -> bool {
         Instant::now() >= self.stale_at
     }
@@ -120,9 +119,11 @@ impl CrossBucket {
         let until = Instant::now() + self.region.deadline(&options);
         let concurrent =
             (parts.others.len() > 1 && !parts.is_contended).then_some((true, HOME_TIMEOUTS[0]));
-        for (is_concurrent, timeout) in
-            concurrent.into_iter().chain(HOME_TIMEOUTS.map(|it| (false, it)))
-        {
+        let attempts = concurrent.into_iter().chain(HOME_TIMEOUTS.map(|it| (false, it)));
+        for (index, (is_concurrent, timeout)) in attempts.enumerate() {
+            if index > 0 {
+                self.await_free(&parts.home, until, &options).await.map_err(not_applied)?;
+            }
             let home_timeout = (!parts.is_in_order).then(|| self.region.stretch(timeout));
             let stale_at = Instant::now() + self.region.stretch(TIME_AGE_MAX);
             let attempt = Attempt { is_concurrent, home_timeout, until, stale_at };
@@ -137,6 +138,13 @@ impl CrossBucket {
             }
         }
         Ok(None)
+    }
+
+    /// Waits until the locks of `home` have been free, while the caller holds none. Otherwise one stall would send all transactions on
+    /// a hot key to the ordinary protocol, and their long queue would send the next ones there too.
+    async fn await_free(&self, home: &Part, until: Instant, options: &CallOptions) -> Result<()> {
+        let (names, options) = (names_of(&home.names), remaining(options, until));
+        self.branches.begin(names, &Unchanged::new(), None, &options).await.map(drop)
     }
 
     async fn attempt(
@@ -157,12 +165,17 @@ impl CrossBucket {
         };
         // The intent of a cancelled caller would block its keys until recovery finds it.
         let preparing = async move {
-            let results = intents.prepare_all(&shared.others, attempt, time_ms).await?;
+            let results = intents.prepare_all(&shared, attempt, time_ms).await?;
             Ok::<_, Stop>((intents, results))
         };
         let (intents, results) = uncancelled(Box::pin(preparing)).await?;
         let transaction = self
-            .lock_part(&parts.home, time_ms, attempt.home_timeout, &attempt.remaining(options))
+            .lock_part(
+                &parts.home,
+                time_ms,
+                attempt.home_timeout,
+                &remaining(options, attempt.until),
+            )
             .await?;
         if !self.branches.is_intact(&intents.reservation) || attempt.is_stale() {
             return Err(BUSY);
@@ -232,10 +245,10 @@ struct Intents {
 }
 
 impl Intents {
-    /// Prepares `parts`, and returns the results of each.
+    /// Prepares the other parts, and returns the results of each.
     async fn prepare_all(
         &mut self,
-        parts: &[Part],
+        Parts { others: parts, is_home_hot, .. }: &Parts,
         attempt: Attempt,
         time_ms: u64,
     ) -> Result<Vec<Vec<Bytes>>, Stop> {
@@ -249,7 +262,7 @@ impl Intents {
             let log = node.log_of_part(part)?;
             let request = Request::Part { part: part.clone(), prepare: prepare.clone(), waits };
             let reply: Result<PreparedPart, PartRefusal> =
-                node.ask(&log, request, &attempt.remaining(options)).await?;
+                node.ask(&log, request, &remaining(options, attempt.until)).await?;
             Ok::<_, Stop>((log, reply.map_err(Stop::Refused)?))
         };
         let mut results = Vec::new();
@@ -263,7 +276,9 @@ impl Intents {
                 .into_iter()
                 .try_for_each(|reply| reply.map(|(_, prepared)| results.push(prepared.results)));
             match appended {
-                // Another attempt would meet the same queues and the same disks.
+                // The delay may not recur, and the ordinary protocol would slow down the hot key.
+                Ok(()) if attempt.is_stale() && *is_home_hot => return Err(BUSY),
+                // Another attempt would only lengthen the queues.
                 Ok(()) | Err(Stop::Refused(_)) if attempt.is_stale() => return Err(DECLINED),
                 appended => appended?,
             }
