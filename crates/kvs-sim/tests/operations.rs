@@ -222,5 +222,7 @@ fn a_standby_that_is_promoted_during_a_move_has_all_closings() {
 #[test]
 #[ignore = "takes a minute: cargo xtask test --thorough"]
 fn orders_for_the_same_keys_commit_although_their_syncs_are_slow() {
-    assert_eq!(run(Scenario::new(940_156, None).with_http()).violations, []);
+    let run = run(Scenario::new(940_156, None).with_http());
+    assert_eq!(run.violations, []);
+    assert_makes_progress(&run);
 }

@@ -83,6 +83,7 @@ impl Driver<'_> {
         for (at, fault) in self.world.scenario.faults.clone() {
             if at < lasts_ms {
                 self.until_ms(start + at)?;
+                self.world.workloads.note_fault();
                 self.apply(fault);
             }
         }

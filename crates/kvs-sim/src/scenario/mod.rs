@@ -246,17 +246,15 @@ impl Scenario {
         }
     }
 
-    /// Returns this scenario with the same faults, spread over `factor` times as long. The first one keeps its time.
+    /// Returns this scenario with the same faults, spread over `factor` times as long.
     ///
     /// ```
     /// assert_eq!(kvs_sim::Scenario::calm(1).stretched(2).lasts_ms, 6_000);
     /// ```
     #[must_use]
     pub fn stretched(mut self, factor: u64) -> Self {
-        let first_ms = self.faults.first().map_or(0, |(ms, _)| *ms);
-        for ms in self.faults.iter_mut().map(|(ms, _)| ms).chain([&mut self.lasts_ms]) {
-            *ms += ms.saturating_sub(first_ms) * factor.saturating_sub(1);
-        }
+        self.lasts_ms *= factor;
+        self.faults.iter_mut().for_each(|(ms, _)| *ms *= factor);
         self
     }
 

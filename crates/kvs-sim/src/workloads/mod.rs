@@ -128,15 +128,20 @@ pub fn of_seed(seed: u64) -> Vec<&'static str> {
 #[derive(Clone, Debug)]
 pub struct Workloads {
     selected: Vec<(&'static str, Arc<dyn Workload>)>,
-    /// The number of acknowledged writes of each workload when the faults stopped.
-    acknowledged: Arc<OnceLock<Vec<(&'static str, usize)>>>,
+    /// The acknowledged writes at the first fault.
+    before_faults: Arc<OnceLock<Counts>>,
+    /// The acknowledged writes when the faults stopped.
+    acknowledged: Arc<OnceLock<Counts>>,
 }
+
+/// Each workload's name and number of writes.
+type Counts = Vec<(&'static str, usize)>;
 
 impl Workloads {
     pub(crate) fn new(names: &[&str]) -> Self {
         let selected = ALL.iter().filter(|(name, _)| names.contains(name));
         let selected = selected.map(|(name, new)| (*name, new())).collect();
-        Self { selected, acknowledged: Arc::default() }
+        Self { selected, before_faults: Arc::default(), acknowledged: Arc::default() }
     }
 
     /// Runs one node's clients until the faults end.
@@ -160,6 +165,8 @@ impl Workloads {
                 } else {
                     workload.read(&context).await;
                 }
+                let ms = context.world.time.ms();
+                tracing::info!(workload = name, round, ms, "finished a read round");
             });
         }
         join_all(clients).await;
@@ -172,15 +179,32 @@ impl Workloads {
         found.collect()
     }
 
+    fn counts(&self) -> Counts {
+        self.selected.iter().map(|(name, workload)| (*name, workload.acknowledged())).collect()
+    }
+
+    /// Counts the acknowledged writes, if this is the first fault.
+    pub(crate) fn note_fault(&self) {
+        self.before_faults.get_or_init(|| self.counts());
+    }
+
     /// Counts the acknowledged writes when the faults stop. Later ones would hide a workload that never succeeds under faults.
     pub(crate) fn count_acknowledged(&self) {
-        let counts = self.selected.iter().map(|(name, workload)| (*name, workload.acknowledged()));
-        self.acknowledged.get_or_init(|| counts.collect());
+        self.acknowledged.get_or_init(|| self.counts());
     }
 
     /// Returns each workload's name and the number of its writes that were acknowledged during the faults.
     pub fn acknowledged(&self) -> Vec<(&'static str, usize)> {
         self.acknowledged.get().cloned().unwrap_or_default()
+    }
+
+    /// Like [`acknowledged`](Self::acknowledged), without the writes before the first fault.
+    pub fn acknowledged_after_first_fault(&self) -> Vec<(&'static str, usize)> {
+        let mut counts = self.acknowledged();
+        for (all, before) in counts.iter_mut().zip(self.before_faults.get().into_iter().flatten()) {
+            all.1 = all.1.saturating_sub(before.1);
+        }
+        counts
     }
 
     /// Returns the data types of the keys that the workloads wrote and found again at the end.
