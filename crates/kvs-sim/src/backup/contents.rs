@@ -128,7 +128,7 @@ impl Contents {
     }
 }
 
-/// Decodes the rows of the feed with the stored name `name`. Its commands are refused in a ring that was saved during a move.
+/// Decodes the rows of the feed with the stored name `name`. A standby that was promoted during a move refuses its commands.
 async fn read_feed(kvs: &Kvs, name: &[u8]) -> Result<Vec<String>> {
     let rows = kvs.entities().all_databases().rows_of(name).try_concat().await?;
     let batch = rows.into_iter().fold(Batch::new(), |batch, (key, value)| batch.put(key, value));

@@ -49,7 +49,7 @@ async fn replace(context: &Context, version: i64) -> Result<u64, BoardError> {
 }
 
 impl Rescoring {
-    /// Replaces the shared board. Returns whether that has failed after a later replacement began, which aborts it.
+    /// Replaces the shared board. Returns `true` if that has failed, and a later replacement has begun.
     async fn rescore(&self, context: &Context) -> bool {
         let (version, began_ms) = (context.world.next_id() as i64, context.world.time.ms());
         self.versions.lock().insert(version, Version { began_ms, result: Err(Outcome::Unknown) });
