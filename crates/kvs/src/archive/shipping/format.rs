@@ -241,6 +241,14 @@ pub(super) fn decode<H: DeserializeOwned>(bytes: &[u8]) -> Result<Object<H>, Str
     Ok(Object { header, extension, checksum: *checksum, deflated: deflated.to_vec() })
 }
 
+impl Object<Base> {
+    /// Returns the time of the records until a segment has a later one. With copies in the log, that is not the base's own time: the
+    /// snapshot was taken earlier, and a copy that was read before it may follow it.
+    pub(super) fn records_ms(&self) -> u64 {
+        self.extension.map_or(self.header.id.time_ms, |it| it.records_ms)
+    }
+}
+
 impl Segment {
     /// Returns the time of the records once the chain is applied up to `time_ms`. If that is inside this segment's round, only
     /// the earlier round can tell, because the copy of a write may come any time after it.

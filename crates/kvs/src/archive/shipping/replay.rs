@@ -87,12 +87,11 @@ impl Repository {
     ) -> Result<Replayed> {
         let (time_ms, mut skipped_bases) = (point.time_ms, Vec::new());
         let mut writer = ArchiveWriter::create(path, reserve).await?;
-        let (Object { header: base, extension, .. }, file, archive) =
-            self.first_intact_base(point, &mut skipped_bases).await?;
+        let (base, file, archive) = self.first_intact_base(point, &mut skipped_bases).await?;
+        let (base_records_ms, Object { header: base, extension, .. }) = (base.records_ms(), base);
         let base_ms = base.id.time_ms;
         let mut report = Replayed {
             time_ms,
-            records_ms: base_ms,
             cluster: point.last.cluster.clone(),
             chain: point.last.chain,
             skipped_bases,
@@ -152,7 +151,7 @@ impl Repository {
         drop(segments);
         // The log has all later writes of records only if it had them when the base was saved.
         let records_ms = extension.and(records_ms.max(watermark_ms));
-        report.records_ms = records_ms.map_or(base_ms, |ms| ms.min(time_ms).max(base_ms));
+        report.records_ms = records_ms.map_or(0, |ms| ms.min(time_ms)).max(base_records_ms);
         unfinished.note_records(report.records_ms, time_ms);
         if let Some(refusal) = unfinished.refusal(time_ms) {
             return Err(refusal);

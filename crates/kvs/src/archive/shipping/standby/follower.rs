@@ -168,7 +168,7 @@ impl Follower<'_> {
         self.writer.load(archive, users).await?;
         let loaded = |source: &mut Source| {
             (source.records_ms, source.has_record_log) =
-                (Some(id.time_ms), base.extension.is_some());
+                (Some(base.records_ms()), base.extension.is_some());
             (source.unfinished, source.marked) = (Unfinished::default(), 0);
         };
         self.task.change(self.writer.id, Some(self.writer.id), loaded).await?;
@@ -215,7 +215,7 @@ impl Follower<'_> {
             let records_lag_ms =
                 last.extension.map_or(0, |it| complete_ms.saturating_sub(it.records_ms));
             self.store_markers(markers, end, reached.time_ms).await?;
-            self.note_records(records_ms.unwrap_or(0).max(base.time_ms), time_ms).await?;
+            self.note_records(records_ms.unwrap_or(0), time_ms).await?;
             // A round that is resumed has hidden its keys already.
             if reached.index == DONE {
                 self.hide_restored_keys(reached.time_ms, time_ms).await?;
@@ -414,7 +414,7 @@ impl Follower<'_> {
             }
         }
         let updated = |source: &mut Source| {
-            (source.records_ms, source.has_record_log) = (Some(id.time_ms), has_record_log)
+            (source.records_ms, source.has_record_log) = (Some(base.records_ms()), has_record_log)
         };
         self.task.change(self.writer.id, Some(self.writer.id), updated).await
     }

@@ -136,7 +136,7 @@ pub(super) struct Source {
     pub(super) damaged: Vec<BaseId>,
     /// The node that may write. Records have no position, so the writes of an earlier one must be fenced.
     pub(super) loader: Option<NodeId>,
-    /// The time of the base that the records come from, or `None` until one is completely loaded.
+    /// The time of the records in the base that they come from, or `None` until one is completely loaded.
     pub(super) records_ms: Option<u64>,
     /// Whether the log has all writes of records since that base.
     pub(super) has_record_log: bool,
