@@ -43,6 +43,7 @@ impl Driver<'_> {
         nodes.iter().for_each(|node| self.apply(Fault::Busy(*node, true)));
         // The first command starts before the nodes have noticed, so its deadline is the usual one.
         self.probe(Probe::in_context(subtract).at(first), NO_FAILURES)?;
+        self.probe(Probe::in_context(use_all_buckets).at(first), NO_FAILURES)?;
         // Until the nodes notice, a late owner looks like a failed one. So the writes start only after its buckets have returned.
         self.until_in_shape()?;
         let before = self.take_overs_of_used_buckets()?;
@@ -111,6 +112,19 @@ async fn copy_and_rename(context: Context) -> Probed {
 async fn use_small_keys(context: Context) -> Probed {
     let increment = |key| ask(&context, 0, [format!("INCR busy/{key}")]);
     try_join_all((0..KEYS).map(increment)).await.map(drop)
+}
+
+/// Gives each bucket an owner. Otherwise a timer in an idle bucket would cause a take-over.
+async fn use_all_buckets(context: Context) -> Probed {
+    let layout = context.kvs.node().and_then(|it| it.layout()).ok_or("there is no layout")?;
+    let home = context.world.scenario.home();
+    let key_in = |bucket| {
+        let mut keys = (0..u32::MAX).map(|n| format!("idle/{n}"));
+        keys.find(|key| layout.bucket_of(&home.qualify(key.as_bytes())) == bucket)
+    };
+    try_join_all(layout.buckets().filter_map(key_in).map(|key| context.entities.type_of(key)))
+        .await?;
+    Ok(())
 }
 
 /// Runs `commands` without retries. The last one must reply with `count`, or with that many elements.
