@@ -132,6 +132,24 @@ impl History {
     pub fn operations(&self) -> Vec<Operation> {
         self.operations.lock().clone()
     }
+
+    /// Returns the unacknowledged writes that no acknowledged one has replaced, and that no final read has found.
+    pub(crate) fn vanished_writes(&self) -> Vec<(Key, Option<Id>)> {
+        let mut vanished = Vec::new();
+        for operation in self.operations.lock().iter() {
+            match (&operation.action, &operation.outcome) {
+                (Action::Write(rows), Outcome::Unknown) => vanished.extend(rows.clone()),
+                (Action::Write(rows), Outcome::Done) => {
+                    vanished.retain(|(key, _)| !rows.contains_key(key));
+                }
+                (Action::Read, Outcome::Found(rows)) if operation.round.is_some() => {
+                    vanished.retain(|(key, id)| rows.get(key) != Some(id));
+                }
+                _ => {}
+            }
+        }
+        vanished
+    }
 }
 
 impl Operation {

@@ -226,3 +226,16 @@ fn orders_for_the_same_keys_commit_although_their_syncs_are_slow() {
     assert_eq!(run.violations, []);
     assert_makes_progress(&run);
 }
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_backup_may_keep_an_unacknowledged_record_that_the_ring_has_lost() {
+    let scenario = Scenario { workloads: vec!["set"], ..Scenario::new(9, None) };
+    assert_eq!(run(scenario.with_shipping()).violations, []);
+}
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn busy_machines_keep_their_buckets_when_a_timer_is_due() {
+    assert_eq!(run(Scenario::new(960_094, None)).violations, []);
+}

@@ -3,19 +3,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures_util::TryStreamExt;
+use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
 use kvs::Kvs;
 use kvs_core::entity::{EntityName, header};
-use kvs_core::{Batch, CallOptions, Database, Dba, RecordPlace, Result, RowKind, Store};
+use kvs_core::{Batch, CallOptions, Database, Dba, Key, RecordPlace, Result, RowKind, Store};
 use kvs_feed::Feed;
 
 use crate::clock::SKEW_MAX_MS;
+use crate::history::{Id, id_of};
 use crate::probes::Probed;
 
 /// The start of the keys of a directory's extents, which its garbage markers follow.
 const EXTENTS: &[u8] = &[0x11];
 /// The feed that the finals of the workload `redis-closings` share.
 const FINALS: &[u8] = b"finals";
+/// One read at a time would take a minute for a few thousand entities.
+const CONCURRENT_READS: usize = 8;
 
 /// The entities of all databases and the records, by a readable name.
 pub(crate) struct Contents(BTreeMap<String, Stored>);
@@ -41,8 +44,11 @@ impl Contents {
     pub(crate) async fn read(kvs: &Kvs) -> Result<Self> {
         let (mut all, entities) = (BTreeMap::new(), kvs.entities().all_databases());
         let names: Vec<EntityName> = entities.names("").try_collect().await?;
-        for EntityName { name, kind } in names {
-            let mut rows = entities.rows_of(name.clone()).try_concat().await?;
+        let reads = names.into_iter().map(|entity| {
+            entities.rows_of(entity.name.clone()).try_concat().map_ok(|rows| (entity, rows))
+        });
+        let mut reads = stream::iter(reads).buffered(CONCURRENT_READS);
+        while let Some((EntityName { name, kind }, mut rows)) = reads.try_next().await? {
             // An entity without rows has just expired.
             let Some((_, first)) = rows.first_mut() else { continue };
             let expires_at_ms = header::expires_at_ms(first);
@@ -87,6 +93,13 @@ impl Contents {
             all.0.insert(format!("files {}", name.escape_ascii()), files);
         }
         Ok(all)
+    }
+
+    /// Returns the name of the record `key`, if it has the value `id`. `None` stands for an absent record.
+    pub(crate) fn record_with(&self, key: &Key, id: Option<Id>) -> Option<String> {
+        let name = format!("record {key}");
+        let found = self.0.get(&name).and_then(|it| id_of(&it.rows.first()?.1));
+        (found == id).then_some(name)
     }
 
     /// Returns the part whose names are selected. A name starts with its type.

@@ -269,7 +269,13 @@ impl Driver<'_> {
         (found, found_ms): &Snapshot,
         is_selected: impl Fn(&str) -> bool,
     ) {
-        let (expected, found) = (expected.filter(&is_selected), found.filter(&is_selected));
+        // The backup may have copied an unacknowledged write from the only replica that had it, before that one lost its disk.
+        let vanished = self.world.history.vanished_writes();
+        let copied = Vec::from_iter(vanished.iter().filter_map(|(key, id)| {
+            expected.record_with(key, *id).or_else(|| found.record_with(key, *id))
+        }));
+        let is_selected = |name: &str| is_selected(name) && !copied.iter().any(|it| it == name);
+        let (expected, found) = (expected.filter(is_selected), found.filter(is_selected));
         let mut differences = expected.differences(&found, *expected_ms.max(found_ms));
         differences.extend(expected.moved_expiries(&found));
         self.violations.extend(differences.into_iter().map(|it| Violation::new(check, None, it)));
