@@ -124,7 +124,9 @@ fn a_delayed_standby_stops_before_a_mistake() {
     wait_until_shipped(&primary);
     for node in [&standby, &forced] {
         let status = &wait_for(node, |it| it["standby"]["phase"] == "following")["standby"];
-        assert!(status["time_ms"].as_u64() <= status["records_ms"].as_u64(), "{status}");
+        let [time_ms, records_ms] =
+            ["time_ms", "records_ms"].map(|it| status[it].as_u64().unwrap());
+        assert!((1..=time_ms + 1).contains(&records_ms), "{status}");
         assert_eq!(len(node, "purchases"), 0, "it stays at its base");
     }
     standby.wait_for_http("/metrics", "\nkvs_standby_delay_seconds 3600\n");

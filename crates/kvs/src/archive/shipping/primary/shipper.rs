@@ -112,7 +112,7 @@ impl Shipper {
             None => self.started.elapsed().as_secs() * 1_000,
         };
         let records_ms = match status.has_record_log {
-            true => status.until_ms.max(status.base_ms),
+            true => status.until_ms,
             false => status.base_ms.or(status.records_ms),
         };
         (self.should_ship(&layout) || layout.shipping().is_on).then_some(ShippingStatus {

@@ -162,7 +162,7 @@ impl Standby {
         // After a restart, only the backup tells how far the records are ahead of their base.
         let is_unknown = source.has_record_log
             && status.records_ms.is_none()
-            && status.time_ms > source.records_ms;
+            && status.time_ms > source.base.as_ref().map(|it| it.time_ms);
         Some(StandbyStatus {
             phase: match source {
                 Source { base: Some(_), records_ms: None, .. } => StandbyPhase::Loading,
