@@ -163,8 +163,8 @@ impl Split {
         self.home.names.first().map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the `options` for the ordinary transaction, without the time that this one has used. A node that has forwarded the
-    /// transaction then still gets its error.
+    /// Returns the `options` for the ordinary transaction. If they have a deadline, this subtracts the time that the attempts have
+    /// used, so a node that has forwarded the transaction still gets its error.
     pub fn fallback_options(&self, options: &CallOptions) -> CallOptions {
         let mut options = options.clone();
         options.deadline = options.deadline.map(|it| it.saturating_sub(self.created.elapsed()));

@@ -258,15 +258,15 @@ async fn a_part_that_has_waited_too_long_is_not_prepared() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_attempt_with_slow_parts_is_repeated_only_for_a_hot_home() {
+async fn an_attempt_with_slow_parts_is_repeated_once_and_only_for_a_hot_home() {
     let (cluster, mut names) = cluster().await;
     let node = last_in_lock_order(cluster.entities(0), &names);
     names.swap(0, node);
     let (entities, options) = (cluster.entities(node), CallOptions::default());
     let encode =
         |steps: &[usize]| Vec::from_iter(steps.iter().map(|it| names[*it].clone())).to_bytes();
-    // The two parts first run at once. Each later attempt stops after the first of them.
-    for (split, calls) in [(cold_split(entities, &names), 2), (split(entities, &names), 4)] {
+    // The two parts first run at once. The second attempt stops after the first of them.
+    for (split, calls) in [(cold_split(entities, &names), 2), (split(entities, &names), 3)] {
         let runner = SlowIncrements::serve(&cluster, Duration::from_millis(700));
         assert!(split.begin("test", &encode, None, &options).await.unwrap().is_none());
         assert_eq!(runner.calls.load(Ordering::SeqCst), calls);

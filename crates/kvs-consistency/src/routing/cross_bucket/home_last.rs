@@ -87,6 +87,8 @@ struct Attempt {
     until: Instant,
     /// When the transaction's time becomes too old.
     stale_at: Instant,
+    /// Whether another attempt follows if the parts are prepared after that.
+    retries_if_stale: bool,
 }
 
 impl Attempt {
@@ -126,7 +128,10 @@ impl CrossBucket {
             }
             let home_timeout = (!parts.is_in_order).then(|| self.region.stretch(timeout));
             let stale_at = Instant::now() + self.region.stretch(TIME_AGE_MAX);
-            let attempt = Attempt { is_concurrent, home_timeout, until, stale_at };
+            // The delay may not recur, and the ordinary protocol would slow down the hot key.
+            let retries_if_stale = parts.is_home_hot && index == 0;
+            let attempt =
+                Attempt { is_concurrent, home_timeout, until, stale_at, retries_if_stale };
             match self.attempt(&parts, attempt, &options).await {
                 Ok(begun) => return Ok(Some(begun)),
                 Err(Stop::Refused(PartRefusal::Busy)) => {}
@@ -165,7 +170,7 @@ impl CrossBucket {
         };
         // The intent of a cancelled caller would block its keys until recovery finds it.
         let preparing = async move {
-            let results = intents.prepare_all(&shared, attempt, time_ms).await?;
+            let results = intents.prepare_all(&shared.others, attempt, time_ms).await?;
             Ok::<_, Stop>((intents, results))
         };
         let (intents, results) = uncancelled(Box::pin(preparing)).await?;
@@ -245,10 +250,10 @@ struct Intents {
 }
 
 impl Intents {
-    /// Prepares the other parts, and returns the results of each.
+    /// Prepares `parts`, and returns the results of each.
     async fn prepare_all(
         &mut self,
-        Parts { others: parts, is_home_hot, .. }: &Parts,
+        parts: &[Part],
         attempt: Attempt,
         time_ms: u64,
     ) -> Result<Vec<Vec<Bytes>>, Stop> {
@@ -276,8 +281,7 @@ impl Intents {
                 .into_iter()
                 .try_for_each(|reply| reply.map(|(_, prepared)| results.push(prepared.results)));
             match appended {
-                // The delay may not recur, and the ordinary protocol would slow down the hot key.
-                Ok(()) if attempt.is_stale() && *is_home_hot => return Err(BUSY),
+                Ok(()) if attempt.is_stale() && attempt.retries_if_stale => return Err(BUSY),
                 // Another attempt would only lengthen the queues.
                 Ok(()) | Err(Stop::Refused(_)) if attempt.is_stale() => return Err(DECLINED),
                 appended => appended?,
