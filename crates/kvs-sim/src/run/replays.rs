@@ -1,5 +1,6 @@
 //! Replays the [continuous backup](crate::shipping), and checks the results.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvs::ReserveGuard;
@@ -97,8 +98,10 @@ impl Driver<'_> {
         let has_old_records = view != View::Current
             && self.world.scenario.operations.contains(&Operation::Upgrade)
             && records_ms < time_ms;
-        self.compare("the latest replay equals the ring", expected, &replay.contents()?, |name| {
-            !(has_old_records && name.starts_with("record "))
+        let found = replay.contents()?;
+        let vanished = self.vanished_records(&found);
+        self.compare("the latest replay equals the ring", expected, &found, |name| {
+            !(has_old_records && name.starts_with("record ") || vanished.contains(name))
         });
         Ok(())
     }
@@ -261,6 +264,13 @@ impl Driver<'_> {
         })
     }
 
+    /// Returns the records of a `backup` that have the value of an unacknowledged write which the ring has lost. A copy may have
+    /// read it from the only replica that had it, before that one lost its disk.
+    pub(super) fn vanished_records(&self, (backup, _): &Snapshot) -> BTreeSet<String> {
+        let vanished = self.world.history.vanished_writes();
+        vanished.iter().filter_map(|(key, id)| backup.record_with(key, *id)).collect()
+    }
+
     /// Reports the differences among the entities, files and records whose names are selected.
     pub(super) fn compare(
         &mut self,
@@ -269,13 +279,7 @@ impl Driver<'_> {
         (found, found_ms): &Snapshot,
         is_selected: impl Fn(&str) -> bool,
     ) {
-        // The backup may have copied an unacknowledged write from the only replica that had it, before that one lost its disk.
-        let vanished = self.world.history.vanished_writes();
-        let copied = Vec::from_iter(vanished.iter().filter_map(|(key, id)| {
-            expected.record_with(key, *id).or_else(|| found.record_with(key, *id))
-        }));
-        let is_selected = |name: &str| is_selected(name) && !copied.iter().any(|it| it == name);
-        let (expected, found) = (expected.filter(is_selected), found.filter(is_selected));
+        let (expected, found) = (expected.filter(&is_selected), found.filter(&is_selected));
         let mut differences = expected.differences(&found, *expected_ms.max(found_ms));
         differences.extend(expected.moved_expiries(&found));
         self.violations.extend(differences.into_iter().map(|it| Violation::new(check, None, it)));

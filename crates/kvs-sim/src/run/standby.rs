@@ -92,6 +92,7 @@ impl Driver<'_> {
         }
         let (mut replay, _) = self.replay(View::Unpruned, Until::Time(time_ms))?;
         let (expected, found) = (replay.contents()?, standby.contents()?);
+        let vanished = &self.vanished_records(&expected) | &self.vanished_records(&found);
         self.compare(CHECK, &expected, &found, |name| {
             // Each ring has closed the overdue periods, and delivered the pending closings, at its own time.
             // The closings of the finals are still compared, in a list of their own.
@@ -100,7 +101,9 @@ impl Driver<'_> {
                 || name.ends_with("finals");
             // Under load, a base has records that the log doesn't have yet. The probe has checked them.
             let depends_on_base = name.starts_with("record ");
-            !(name.contains(REFUSED_KEY) || is_early && (has_timers || depends_on_base))
+            !(name.contains(REFUSED_KEY)
+                || vanished.contains(name)
+                || is_early && (has_timers || depends_on_base))
         });
         if !self.world.scenario.home().is_zero() {
             let finish = Probe::in_context(finish_on_standby);
