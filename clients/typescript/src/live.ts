@@ -78,7 +78,7 @@ export class Live<State extends { entries: readonly unknown[] }> implements Asyn
   /** Yields the newest state whenever it differs, so a slow loop skips states. Leaving the loop closes the view. */
   async *[Symbol.asyncIterator](): AsyncGenerator<State, void> {
     try {
-      for (let seen = this.#initial; this.status !== "closed"; ) {
+      for (let seen = this.#initial; this.status !== "closed";) {
         if (seen === this.#state) {
           await this.#changed();
         } else {
