@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import openapiTS, { astToString, type OpenAPI3 } from "openapi-typescript";
-import { Cluster, PASSWORD } from "../test/cluster.js";
+import { Cluster, PASSWORD } from "../test/cluster.ts";
 
 interface Body {
   content?: Record<string, { schema: object }>;

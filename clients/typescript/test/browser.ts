@@ -2,13 +2,14 @@
 
 import { spawn } from "node:child_process";
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
+import { stripTypeScriptTypes } from "node:module";
 import { delimiter, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { issueToken } from "kvs-client";
 import { chromium, type Page } from "playwright-core";
-import { PASSWORD, printed, run, TOKEN_KEY } from "./cluster.js";
-import { becomes, cluster, declared, kvs, same, serve } from "./fixture.js";
+import { PASSWORD, printed, run, TOKEN_KEY } from "./cluster.ts";
+import { becomes, cluster, declared, kvs, same, serve } from "./fixture.ts";
 
 const backend = { cwd: cluster.directory, env: { KVS_NODES: cluster.urls.join(), KVS_PASSWORD: PASSWORD, PORT: "0" } };
 const file = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
@@ -75,7 +76,7 @@ test("shared views leave a browser's connections free for reads", async (t) => {
 });
 
 test("fantasy football shows a late correction after the kill of the page's node", async (t) => {
-  const server = spawn(process.execPath, [file("../examples/fantasy-football/server.js")], backend);
+  const server = spawn(process.execPath, [file("../examples/fantasy-football/server.ts")], backend);
   t.after(() => server.kill());
   const [url = ""] = await printed(server, /open (\S+)\n/);
   const post = async (path: string): Promise<void> => same((await fetch(url + path, { method: "POST" })).status, 200);
@@ -96,9 +97,10 @@ test("fantasy football shows a late correction after the kill of the page's node
 });
 
 test("the guide's code runs", async (t) => {
-  const { stdout } = await run(process.execPath, [file("guide-backend.js")], backend);
+  const { stdout } = await run(process.execPath, [file("guide-backend.ts")], backend);
   const session = { nodes: cluster.urls, token: stdout.trim().split("\n").at(-1) };
-  const page = await open(t, await site(t, readFileSync(file("guide-page.js"), "utf8"), session));
+  const script = stripTypeScriptTypes(readFileSync(file("guide-page.ts"), "utf8"));
+  const page = await open(t, await site(t, script, session));
   if (!page) return;
   await becomes(() => page.innerText("body"), "cid, ann, bob");
 

@@ -21,8 +21,8 @@ import {
   type TokenOptions,
   type WriteOptions,
 } from "kvs-client";
-import { TOKEN_KEY } from "./cluster.js";
-import { client, cluster, members, serve } from "./fixture.js";
+import { TOKEN_KEY } from "./cluster.ts";
+import { client, cluster, members, serve } from "./fixture.ts";
 
 type Fault = "lose" | "cut" | { status: number; body: unknown; forward?: boolean };
 type Expected = { returns?: unknown; fails?: object; sends?: object[] };

@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { openAsBlob, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { Kvs, parseJson, stringifyJson } from "kvs-client";
-import { PASSWORD } from "./cluster.js";
-import { becomes, cluster, declared, fails, kvs, members, same, values } from "./fixture.js";
+import { PASSWORD } from "./cluster.ts";
+import { becomes, cluster, declared, fails, kvs, members, same, values } from "./fixture.ts";
 
 const scores = ["a", "b", "c", "d"].map((member, at) => ({ member, score: 40 - 10 * at }));
 

@@ -14,7 +14,7 @@ import {
   serve,
   status,
   values,
-} from "./fixture.js";
+} from "./fixture.ts";
 
 /** Breaks the connection after `text`. */
 const cutAfter =

@@ -6,7 +6,7 @@ import { createServer, type IncomingMessage, type RequestListener, request, type
 import type { AddressInfo } from "node:net";
 import type { TestContext } from "node:test";
 import { type Board, Kvs, KvsError, type KvsOptions, type Rules } from "kvs-client";
-import { Cluster, eventually, PASSWORD } from "./cluster.js";
+import { Cluster, eventually, PASSWORD } from "./cluster.ts";
 
 export const cluster = await Cluster.start(3);
 export const kvs = client({});

@@ -1,6 +1,6 @@
 import { test } from "node:test";
 import { type Board, type Rules, tx } from "kvs-client";
-import { declared, fails, faulty, kvs, lose, members, same } from "./fixture.js";
+import { declared, fails, faulty, kvs, lose, members, same } from "./fixture.ts";
 
 const league: Partial<Rules> = { periods: ["season"], cohort: 2, tiers: 3, promote: 1 };
 const tiers = (board: Board, ...names: string[]): Promise<number[]> =>

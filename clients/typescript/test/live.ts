@@ -1,7 +1,7 @@
 import { test } from "node:test";
 import { issueToken } from "kvs-client";
-import { TOKEN_KEY } from "./cluster.js";
-import { becomes, client, declared, fails, kvs, members, same, values } from "./fixture.js";
+import { TOKEN_KEY } from "./cluster.ts";
+import { becomes, client, declared, fails, kvs, members, same, values } from "./fixture.ts";
 
 test("a live feed follows every kind of change", async ({ signal }) => {
   const feed = kvs.feed("live/feed");

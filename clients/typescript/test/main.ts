@@ -1,19 +1,19 @@
 // Runs all tests in one process, one at a time, because they share a cluster and some kill its nodes.
 
 import { test } from "node:test";
-import { cluster } from "./fixture.js";
-import "./cases.js";
-import "./data.js";
-import "./leagues.js";
-import "./transactions.js";
-import "./recipes.js";
-import "./prizes.js";
-import "./live.js";
-import "./sharing.js";
-import "./routing.js";
-import "./failures.js";
-import "./uploads.js";
-import "./browser.js";
+import { cluster } from "./fixture.ts";
+import "./cases.ts";
+import "./data.ts";
+import "./leagues.ts";
+import "./transactions.ts";
+import "./recipes.ts";
+import "./prizes.ts";
+import "./live.ts";
+import "./sharing.ts";
+import "./routing.ts";
+import "./failures.ts";
+import "./uploads.ts";
+import "./browser.ts";
 
 test("the cluster stops", () => cluster.stop());
 

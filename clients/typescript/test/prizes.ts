@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Board, ConditionFailedError, KvsError, type Rules } from "kvs-client";
-import { eventually, PASSWORD } from "./cluster.js";
-import { becomes, cluster, declared, kvs, same } from "./fixture.js";
+import { eventually, PASSWORD } from "./cluster.ts";
+import { becomes, cluster, declared, kvs, same } from "./fixture.ts";
 
 const RULES: Partial<Rules> = { periods: ["season"], closings: "prizes", winners: 3, keep: 1 };
 
@@ -13,7 +13,7 @@ async function worker(): Promise<() => Promise<void>> {
   const { env } = process;
   process.env = { ...env, KVS_NODES: cluster.urls.join(), KVS_PASSWORD: PASSWORD };
   try {
-    return (await import(new URL("guide-prizes.js", import.meta.url).href)).payPrizes;
+    return (await import(new URL("guide-prizes.ts", import.meta.url).href)).payPrizes;
   } finally {
     process.env = env;
   }

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ConditionFailedError } from "kvs-client";
-import { eventually, PASSWORD } from "./cluster.js";
-import { cluster, declared, fails, kvs, same } from "./fixture.js";
+import { eventually, PASSWORD } from "./cluster.ts";
+import { cluster, declared, fails, kvs, same } from "./fixture.ts";
 
 interface Recipes {
   buy(player: string, item: string, price: number): Promise<unknown>;
@@ -18,7 +18,7 @@ async function recipes(): Promise<Recipes> {
   const { env } = process;
   process.env = { ...env, KVS_NODES: cluster.urls.join(), KVS_PASSWORD: PASSWORD };
   try {
-    return await import(new URL("guide-transactions.js", import.meta.url).href);
+    return await import(new URL("guide-transactions.ts", import.meta.url).href);
   } finally {
     process.env = env;
   }

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Kvs, type Step, tx } from "kvs-client";
-import { PASSWORD } from "./cluster.js";
-import { becomes, client, cluster, same, serve } from "./fixture.js";
+import { PASSWORD } from "./cluster.ts";
+import { becomes, client, cluster, same, serve } from "./fixture.ts";
 
 const letters = (length: number): string => "abcdefghijk".repeat(22).slice(0, length);
 /** Keys and their buckets among 65,536, from the reference implementation of XXH3. */

@@ -4,8 +4,8 @@ import { setMaxListeners } from "node:events";
 import type { ServerResponse } from "node:http";
 import { type TestContext, test } from "node:test";
 import { issueToken, type KvsOptions } from "kvs-client";
-import { TOKEN_KEY } from "./cluster.js";
-import { becomes, client, declared, fails, kvs, members, proxy, same, serve, values } from "./fixture.js";
+import { TOKEN_KEY } from "./cluster.ts";
+import { becomes, client, declared, fails, kvs, members, proxy, same, serve, values } from "./fixture.ts";
 
 /** Returns a client, its open streams, and the means to observe and to hinder its requests. */
 async function observed(t: TestContext, options: Partial<KvsOptions> = {}) {

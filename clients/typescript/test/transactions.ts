@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ConditionFailedError, issueToken, type Step, type Table, tx } from "kvs-client";
-import { TOKEN_KEY } from "./cluster.js";
-import { becomes, client, declared, type Fault, fails, faulty, kvs, lose, same, status } from "./fixture.js";
+import { TOKEN_KEY } from "./cluster.ts";
+import { becomes, client, declared, type Fault, fails, faulty, kvs, lose, same, status } from "./fixture.ts";
 
 type Car = { id?: number; name?: string; wins?: number };
 

@@ -5,7 +5,7 @@ import { openAsBlob, truncateSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { client, cluster, fails, serve } from "./fixture.js";
+import { client, cluster, fails, serve } from "./fixture.ts";
 
 /** Returns the size of all buffers that are in use. The second GC waits until the first has freed its buffers. */
 function bufferBytes(): number {

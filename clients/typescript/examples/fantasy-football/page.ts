@@ -1,7 +1,7 @@
 // The live page. It reads from the nodes directly, with a token from the game's server.
 
 import { Kvs } from "kvs-client";
-import type { Goal } from "./server.js";
+import type { Goal } from "./server.ts";
 
 const session = async (): Promise<{ nodes: string[]; token: string }> => (await fetch("/session")).json();
 const kvs = new Kvs({ nodes: (await session()).nodes, token: async () => (await session()).token });

@@ -3,6 +3,7 @@
 
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
+import { stripTypeScriptTypes } from "node:module";
 import type { AddressInfo } from "node:net";
 import { issueToken, Kvs, KvsError, type Schemas } from "kvs-client";
 
@@ -72,7 +73,7 @@ async function route(method: string, path: string): Promise<unknown> {
   if (method === "POST" && action === "disallow") return disallow(id);
   if (method === "POST" && action === "close") return close(Number(id));
   if (path === "/session") return { nodes, token: await issueToken(tokenKey, { prefixes: ["ff/"] }) };
-  if (path === "/page.js") return readFile(new URL("page.js", import.meta.url), "utf8");
+  if (path === "/page.js") return stripTypeScriptTypes(await readFile(new URL("page.ts", import.meta.url), "utf8"));
   if (/^\/client\/\w+\.js$/.test(path)) return readFile(new URL(id, import.meta.resolve("kvs-client")), "utf8");
   return path === "/" ? PAGE : undefined;
 }
