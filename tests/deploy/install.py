@@ -20,7 +20,7 @@ VERSION = version_of(KVS)
 # The tests' binary may link a RocksDB from outside Debian's packages, which a real package must not.
 if "librocksdb" in run("ldd", KVS):
     os.environ["KVS_SHLIBDEPS_FLAGS"] = "-l/ --ignore-missing-info"
-# npm is beside this Python, and dpkg needs the administrator's commands.
+# pip is beside this Python, and dpkg needs the administrator's commands.
 os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}:/usr/sbin:/sbin"
 
 

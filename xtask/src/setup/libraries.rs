@@ -1,6 +1,6 @@
 //! Installs the Python and Node.js client libraries for `tests/libraries`, and the browser for `tests/console`.
 //!
-//! Everything, including Node.js, goes into one Python virtual environment, so the machine needs only Python.
+//! All libraries go into one Python virtual environment. Python, Node.js and npm come from the `PATH`.
 
 use std::fs::{self, File};
 use std::io;
@@ -17,6 +17,9 @@ pub(crate) const DIR_VARIABLE: &str = "TEST_LIBRARIES";
 /// The files that pin the libraries' versions.
 const LISTS: [&str; 3] = ["requirements.txt", "package.json", "package-lock.json"];
 
+/// The oldest major version of Node.js that the TypeScript client and the tests support.
+const NODE_MAJOR_MIN: u32 = 26;
+
 /// Installs the libraries if needed, and returns their directory.
 pub(crate) fn ready(metadata: &Metadata) -> Result<PathBuf> {
     let dir = metadata.target_directory.join("libraries");
@@ -26,6 +29,7 @@ pub(crate) fn ready(metadata: &Metadata) -> Result<PathBuf> {
     let lock = File::create(dir.with_added_extension("lock")).map_err(failed)?;
     lock.lock().map_err(failed)?;
 
+    require_node()?;
     // The browser is a system package, so it can be missing although the directory is up to date.
     browser();
     let lists = metadata.workspace_root.join("tests/libraries");
@@ -55,6 +59,16 @@ fn python() -> Result<String> {
     ask().ok_or_else(|| Error::Message("missing: python3-venv".to_owned()))
 }
 
+/// Fails unless the `PATH` has a supported version of Node.js.
+fn require_node() -> Result {
+    let version = sh::ask(Command::new("node").arg("--version")).unwrap_or_default();
+    let major = version.trim_start_matches('v').split('.').next().unwrap_or_default();
+    if major.parse::<u32>().is_ok_and(|major| major >= NODE_MAJOR_MIN) {
+        return Ok(());
+    }
+    Err(Error::Message(format!("missing: Node.js {NODE_MAJOR_MIN} or later")))
+}
+
 /// Installs Chromium for the console test, if possible. Without it that test is skipped.
 fn browser() {
     let is_there = || sh::ask(Command::new("chromium").arg("--version")).is_some();
@@ -76,14 +90,13 @@ pub(crate) fn sidekiq() {
 
 fn install(lists: &Path, dir: &Path) -> Result {
     sh::run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(dir))?;
-    let program = |name| Command::new(dir.join("bin").join(name));
-    // Use only prebuilt wheels: Node.js would take an hour to compile.
+    // Use only prebuilt wheels, so that nothing is compiled.
     let pip = ["install", "--quiet", "--no-deps", "--only-binary", ":all:", "--requirement"];
-    sh::run(program("pip").args(pip).arg(lists.join("requirements.txt")))?;
+    sh::run(Command::new(dir.join("bin/pip")).args(pip).arg(lists.join("requirements.txt")))?;
     for list in ["package.json", "package-lock.json"] {
         let copied = fs::copy(lists.join(list), dir.join(list));
         copied.map_err(|e| Error::Message(format!("{list} can't be copied: {e}")))?;
     }
     let npm = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefix"];
-    sh::run(program("npm").args(npm).arg(dir))
+    sh::run(Command::new("npm").args(npm).arg(dir))
 }

@@ -137,7 +137,7 @@ pub(crate) fn command(program: &Path, libraries: &Path) -> Option<Command> {
             command.arg("-I").arg(program);
         }
         "mjs" => {
-            command = Command::new(libraries.join("bin/node"));
+            command = Command::new("node");
             // Read the program from stdin, so that its imports resolve from the library directory.
             command.arg("--input-type=module").current_dir(libraries);
             command.stdin(File::open(program).unwrap());
