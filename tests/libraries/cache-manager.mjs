@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createKeyv } from "@keyv/redis";
 import { createCache } from "cache-manager";
 
-const store = createKeyv(process.env.REDIS_URL, { throwOnErrors: true });
+const store = createKeyv(process.env.REDIS_URL);
 const cache = createCache({ stores: [store], ttl: 60_000 });
 let calls = 0;
 const slow = () => cache.wrap("slow", async () => ++calls);

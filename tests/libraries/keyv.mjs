@@ -3,9 +3,8 @@ import assert from "node:assert/strict";
 import KeyvRedis from "@keyv/redis";
 import Keyv from "keyv";
 
-const throwOnErrors = true;
-const open = (namespace) =>
-  new Keyv(new KeyvRedis(process.env.REDIS_URL, { throwOnErrors }), { namespace, throwOnErrors });
+// Without a listener for `error`, a failed call throws.
+const open = (namespace) => new Keyv(new KeyvRedis(process.env.REDIS_URL), { namespace });
 const [users, posts] = [open("users"), open("posts")];
 
 await Promise.all(Array.from({ length: 100 }, (_, n) => users.set(`${n}`, { n }, 60_000)));
