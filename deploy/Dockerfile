@@ -10,7 +10,7 @@
 # A new node uses RocksDB, and an existing volume keeps its engine. --build-arg FEATURES=encryption,fjall,search,server
 # leaves RocksDB out.
 
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends g++ libclang-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .

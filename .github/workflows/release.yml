@@ -21,7 +21,7 @@ jobs:
           - { arch: arm64, runner: ubuntu-24.04-arm, flags: --no-clients }
     runs-on: ${{ matrix.runner }}
     # The binary then runs with the C library of Debian 12 and later.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
@@ -31,7 +31,7 @@ jobs:
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - if: matrix.arch == 'amd64'
         uses: actions/setup-dotnet@v5
         with:

@@ -7,7 +7,7 @@ out=$1
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 if ! command -v npm > /dev/null || ! python3 -c 'import ensurepip' 2> /dev/null; then
-  echo "error: the clients were not packaged: install npm and python3-venv, or pass --no-clients" >&2
+  echo "error: the clients were not packaged: install Node.js 26, npm and python3-venv, or pass --no-clients" >&2
   exit 1
 fi
 

@@ -38,6 +38,10 @@ impl Authority {
         for certificate in &trusted {
             roots.add(certificate.clone()).map_err(io::Error::other)?;
         }
+        #[expect(
+            deprecated,
+            reason = "the provider with post-quantum algorithms needs a large C build"
+        )]
         let provider = Arc::new(ring::default_provider());
         let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
         let webpki = webpki.build().map_err(io::Error::other)?;

@@ -21,6 +21,7 @@ use std::fmt;
 
 use kvs_core::codec::Encoded;
 use kvs_core::entity::operation::Output;
+use kvs_core::internal::binary;
 use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -183,7 +184,7 @@ fn encode_failure(failure: &Failure) -> Vec<u8> {
 }
 
 fn encode_error(error: &WireError) -> Vec<u8> {
-    let bytes = postcard::to_io(error, vec![FAILED, FAILED_VERSION]);
+    let bytes = binary::append(error, vec![FAILED, FAILED_VERSION]);
     // Writing to a `Vec` doesn't fail. If it did, the reader would reject the truncated reply.
     bytes.unwrap_or_else(|_| vec![FAILED])
 }
@@ -191,7 +192,7 @@ fn encode_error(error: &WireError) -> Vec<u8> {
 /// Decodes a reply that is not a value.
 fn decode_failure(bytes: &[u8]) -> Failure {
     match bytes {
-        [FAILED, FAILED_VERSION, body @ ..] => match postcard::take_from_bytes::<WireError>(body) {
+        [FAILED, FAILED_VERSION, body @ ..] => match binary::take::<WireError>(body) {
             Ok((failed, [])) => failed.into_failure(),
             Ok((_, rest)) => invalid(format!("{} bytes are left over", rest.len())).into(),
             Err(error) => invalid(error).into(),

@@ -202,6 +202,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::codec::binary;
 
     /// Data placement depends on these values, so they must never change.
     #[test]
@@ -269,10 +270,10 @@ mod tests {
         for (hashing, bytes) in
             [(hashing.without_groups(), [32, 0x80, 8]), (hashing, [32 | 0x80, 0x80, 8])]
         {
-            assert_eq!(postcard::to_stdvec(&hashing).unwrap(), bytes);
-            assert_eq!(postcard::from_bytes::<Hashing>(&bytes).unwrap(), hashing);
+            assert_eq!(binary::to_vec(&hashing).unwrap(), bytes);
+            assert_eq!(binary::from_bytes::<Hashing>(&bytes).unwrap(), hashing);
         }
-        let shortest = postcard::to_stdvec(&Hashing::new(HASH_LENGTH_MIN, 1).unwrap()).unwrap();
+        let shortest = binary::to_vec(&Hashing::new(HASH_LENGTH_MIN, 1).unwrap()).unwrap();
         assert!(shortest[0] > HASH_LENGTH_MAX);
     }
 
@@ -300,8 +301,8 @@ mod tests {
         for (hash_length, buckets, expected) in cases {
             let error = Hashing::new(hash_length, buckets).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
-            let bytes = postcard::to_stdvec(&(hash_length, buckets)).unwrap();
-            assert!(postcard::from_bytes::<Hashing>(&bytes).is_err());
+            let bytes = binary::to_vec(&(hash_length, buckets)).unwrap();
+            assert!(binary::from_bytes::<Hashing>(&bytes).is_err());
         }
     }
 

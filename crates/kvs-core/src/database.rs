@@ -134,6 +134,7 @@ fn out_of_range(found: impl fmt::Debug) -> DbaError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::codec::binary;
 
     #[test]
     fn the_prefix_is_pinned_and_reversible() {
@@ -148,6 +149,6 @@ mod tests {
         for name in [&b"\xFF\xFFkvsdb"[..], b"\xFF\xFFkvsdb\0a", b"\xFF\xFFkvsdb\x10a"] {
             assert_eq!(Database::split(name), (Database::ZERO, name));
         }
-        assert!(postcard::from_bytes::<Database>(&[16]).is_err());
+        assert!(binary::from_bytes::<Database>(&[16]).is_err());
     }
 }

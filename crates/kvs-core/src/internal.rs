@@ -20,6 +20,11 @@ pub const MOVE_JOB: u64 = u64::from_be_bytes(*b"\0\0\0\0move");
 /// The `operation` of a `DbaError::Ring` that says that a database has moved, or follows an import.
 pub const DATABASE_ACCESS: &str = "database access";
 
+/// The encoding of stored values and messages.
+pub mod binary {
+    pub use crate::codec::binary::*;
+}
+
 /// The events of all keys, for notifications and client-side caches.
 pub mod key_events {
     pub use crate::key_events::*;

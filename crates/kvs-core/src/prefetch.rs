@@ -79,7 +79,7 @@ impl Prefetch {
     }
 
     fn update(&self, name: &[u8], change: impl FnMut(u8) -> Option<u8>) -> bool {
-        self.credit(name).is_some_and(|it| it.fetch_update(Relaxed, Relaxed, change).is_ok())
+        self.credit(name).is_some_and(|it| it.try_update(Relaxed, Relaxed, change).is_ok())
     }
 }
 

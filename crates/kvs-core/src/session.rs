@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::Bytes;
+use crate::codec::binary;
 use crate::error::{DbaError, Result};
 use crate::limits::at_most;
 
@@ -122,7 +123,7 @@ impl Session {
 
     /// Serializes the session.
     pub fn to_bytes(&self) -> Result<Vec<u8>> {
-        let bytes = postcard::to_io(&*self.0.lock(), vec![VERSION]);
+        let bytes = binary::append(&*self.0.lock(), vec![VERSION]);
         bytes.map_err(|error| DbaError::encode("session", error))
     }
 
@@ -133,7 +134,7 @@ impl Session {
             return Err(wrong("its version is unknown".to_owned()));
         };
         let (seen, rest): (Seen, _) =
-            postcard::take_from_bytes(body).map_err(|error| wrong(error.to_string()))?;
+            binary::take(body).map_err(|error| wrong(error.to_string()))?;
         if !rest.is_empty() {
             return Err(wrong(format!("{} bytes are left over", rest.len())));
         }

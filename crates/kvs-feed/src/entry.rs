@@ -3,6 +3,7 @@
 use std::fmt;
 
 use kvs_core::codec::Bytes;
+use kvs_core::internal::binary;
 use kvs_core::{DbaError, Result, RowRef, Value};
 use serde::{Deserialize, Serialize};
 
@@ -88,7 +89,7 @@ pub(crate) fn encode(metadata: Metadata<'_>, value: &[u8]) -> Result<Vec<u8>> {
     check_value(value)?;
     let mut row = Vec::with_capacity(32 + metadata.2.map_or(0, str::len) + value.len());
     row.extend_from_slice(&WITH_METADATA);
-    let row = postcard::to_extend(&metadata, row);
+    let row = binary::append(&metadata, row);
     let mut row = row.map_err(|error| DbaError::encode("feed entry", error))?;
     row.extend_from_slice(value);
     Ok(row)
@@ -97,9 +98,7 @@ pub(crate) fn encode(metadata: Metadata<'_>, value: &[u8]) -> Result<Vec<u8>> {
 /// Splits a row into its metadata and its value.
 pub(crate) fn split(row: &[u8]) -> Result<(Metadata<'_>, &[u8])> {
     match row.strip_prefix(&WITH_METADATA) {
-        Some(rest) => {
-            postcard::take_from_bytes(rest).map_err(|error| DbaError::decode("feed entry", error))
-        }
+        Some(rest) => binary::take(rest).map_err(|error| DbaError::decode("feed entry", error)),
         None => Ok(((None, 1, None), row)),
     }
 }

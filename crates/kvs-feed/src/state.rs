@@ -3,6 +3,7 @@
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::{KeyRange, prefix_range};
 use kvs_core::env::Env;
+use kvs_core::internal::binary;
 use kvs_core::{DbaError, Op, Result, Value};
 use serde::{Deserialize, Serialize};
 
@@ -65,7 +66,7 @@ impl State {
     pub(crate) fn read(name: &[u8], header: Option<&[u8]>) -> Result<Self> {
         let Some(header) = header else { return Ok(Self::default()) };
         let (bytes, expires_at_ms) = header::read_bytes(header, name, TYPE)?;
-        let state = match bytes.strip_prefix(&VERSION_2).map(postcard::take_from_bytes) {
+        let state = match bytes.strip_prefix(&VERSION_2).map(binary::take) {
             Some(Ok((state, []))) => state,
             Some(_) => return Err(DbaError::decode("feed header", "it is damaged")),
             None => Self::from_version_1(Value::from_bytes(bytes)?),
@@ -92,7 +93,7 @@ impl State {
     pub(crate) fn header(&self) -> Result<Vec<u8>> {
         let header = if self.is_upgraded() {
             let mut buffer = [0; STATE_BYTES_MAX];
-            let bytes = postcard::to_slice(&(VERSION_2, self), &mut buffer);
+            let bytes = binary::to_slice(&(VERSION_2, self), &mut buffer);
             header::encode_bytes(
                 TYPE,
                 bytes.map_err(|error| DbaError::encode("feed header", error))?,

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use futures_util::{Stream, TryStreamExt};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Expiry;
+use kvs_core::internal::binary;
 use kvs_core::internal::{RankedRows, SortedRanking};
 use kvs_core::{DbaError, Outcome, Result};
 use serde::de::DeserializeOwned;
@@ -303,13 +304,12 @@ impl RankingRows {
 }
 
 pub(crate) fn encode(value: &impl serde::Serialize) -> Result<Vec<u8>> {
-    postcard::to_extend(value, Vec::with_capacity(64))
-        .map_err(|error| DbaError::encode("entry", error))
+    binary::append(value, Vec::with_capacity(64)).map_err(|error| DbaError::encode("entry", error))
 }
 
 /// Decodes the [sorted](Sorter) value of a `key` that ends with a member, and fails if the key had several.
 pub(crate) fn decode_one<V: DeserializeOwned>(key: &[u8], values: &[u8]) -> Result<V> {
-    match postcard::take_from_bytes(values) {
+    match binary::take(values) {
         Ok((value, [])) => Ok(value),
         _ => {
             let key = key.rsplit(|byte| byte.is_ascii_control()).find(|part| !part.is_empty());

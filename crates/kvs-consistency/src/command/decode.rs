@@ -3,10 +3,12 @@
 //! An empty string has one byte in a command, but takes 24 in memory, and again in a reply with an item for each.
 
 use std::cell::Cell;
+use std::convert::Infallible;
 
+use kvs_core::internal::binary;
 use kvs_core::limits::at_most;
 use kvs_core::{DbaError, Result};
-use postcard::de_flavors::{Flavor, Slice};
+use postcard::de_flavors::{Flavor, Slice, UnexpectedEnd};
 use serde::Deserialize;
 
 use crate::limits::COMMAND_BYTES_MAX;
@@ -27,7 +29,7 @@ fn decode_within(body: &[u8], limit: usize) -> Result<Command> {
     let mut input = postcard::Deserializer::from_flavor(input);
     let decoded = Command::deserialize(&mut input).and_then(|it| Ok((it, input.finalize()?)));
     at_most("number of strings in a command", strings.get(), limit)?;
-    match decoded.map_err(|error| DbaError::decode("command", error))? {
+    match decoded.map_err(|error| DbaError::decode("command", binary::Error::from(error)))? {
         (command, []) => Ok(command),
         (_, rest) => {
             Err(DbaError::decode("command", format!("{} bytes are left over", rest.len())))
@@ -44,9 +46,10 @@ struct Counting<'a> {
 
 impl<'a> Flavor<'a> for Counting<'a> {
     type Remainder = &'a [u8];
-    type Source = &'a [u8];
+    type PopError = UnexpectedEnd;
+    type FinalizeError = Infallible;
 
-    fn pop(&mut self) -> postcard::Result<u8> {
+    fn pop(&mut self) -> Result<u8, UnexpectedEnd> {
         self.input.pop()
     }
 
@@ -54,15 +57,15 @@ impl<'a> Flavor<'a> for Counting<'a> {
         self.input.size_hint()
     }
 
-    fn try_take_n(&mut self, length: usize) -> postcard::Result<&'a [u8]> {
+    fn try_take_n(&mut self, length: usize) -> Result<&'a [u8], UnexpectedEnd> {
         self.strings.update(|count| count + 1);
         match self.strings.get() <= self.limit {
             true => self.input.try_take_n(length),
-            false => Err(postcard::Error::DeserializeUnexpectedEnd),
+            false => Err(UnexpectedEnd),
         }
     }
 
-    fn finalize(self) -> postcard::Result<&'a [u8]> {
+    fn finalize(self) -> Result<&'a [u8], Infallible> {
         self.input.finalize()
     }
 }
@@ -77,7 +80,7 @@ mod tests {
     #[test]
     fn a_command_with_too_many_strings_is_refused() {
         let command = Command::Hash(HashCommand::Get { fields: vec![Bytes::default(); 9] });
-        let body = postcard::to_stdvec(&command).unwrap();
+        let body = binary::to_vec(&command).unwrap();
         assert_eq!(decode_within(&body, 9).unwrap(), command);
         assert!(matches!(decode_within(&body, 8), Err(DbaError::Limit(_))));
     }
@@ -85,7 +88,7 @@ mod tests {
     #[test]
     fn the_limit_is_the_documented_one() {
         let command = Command::Hash(HashCommand::Get { fields: vec![Bytes::default(); 2_105_345] });
-        let error = decode(&postcard::to_stdvec(&command).unwrap()).map(drop).unwrap_err();
+        let error = decode(&binary::to_vec(&command).unwrap()).map(drop).unwrap_err();
         assert!(error.to_string().contains("2105344"), "{error}");
     }
 }

@@ -28,10 +28,10 @@ use kvs_core::entity::operation::{Access, Context, LifecycleStep, Since};
 use kvs_core::entity::typed::stamp;
 use kvs_core::entity::{Rows, header};
 use kvs_core::env::Env;
+use kvs_core::internal::binary;
 use kvs_core::limits::at_most;
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Result};
 use kvs_macros::boxed;
-use postcard::ser_flavors;
 
 use crate::limits::COMMAND_BYTES_MAX;
 use crate::protocol::{BuildCommand, KeyCommand, ReplyCommand, WholeCommand};
@@ -49,7 +49,7 @@ impl Command {
     pub fn to_bytes(&self) -> Result<Vec<u8>> {
         let mut prefix = self.encode_claim()?;
         prefix.push(VERSION);
-        let bytes = postcard::to_io(self.untyped(), prefix);
+        let bytes = binary::append(self.untyped(), prefix);
         let bytes = bytes.map_err(|error| DbaError::encode("command", error))?;
         at_most(LENGTH, bytes.len(), COMMAND_BYTES_MAX)?;
         Ok(bytes)
@@ -189,7 +189,7 @@ impl Command {
     pub(crate) fn check(&self) -> Result<()> {
         self.check_operation()?;
         // Measuring doesn't read byte strings, so it is nearly free.
-        let length = postcard::serialize_with_flavor(self.untyped(), ser_flavors::Size::default());
+        let length = postcard::serialized_size(self.untyped());
         let length = length.map_err(|error| DbaError::encode("command", error))?;
         Ok(at_most(LENGTH, 1 + length, COMMAND_BYTES_MAX)?)
     }

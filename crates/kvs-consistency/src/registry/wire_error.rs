@@ -380,12 +380,13 @@ impl Interner {
 #[cfg(test)]
 mod tests {
     use kvs_core::entity::operation::{OperationError, TypeError};
+    use kvs_core::internal::binary;
 
     use super::*;
 
     fn round_trip(failure: Failure) -> (String, Failure) {
-        let bytes = postcard::to_stdvec(&WireError::from(&failure)).unwrap();
-        let back: WireError = postcard::from_bytes(&bytes).unwrap();
+        let bytes = binary::to_vec(&WireError::from(&failure)).unwrap();
+        let back: WireError = binary::from_bytes(&bytes).unwrap();
         (failure.to_string(), back.into_failure())
     }
 
@@ -399,8 +400,8 @@ mod tests {
             DbaError::Restoring { reason: "r".into() },
         ] {
             let expected = format!("Dba({error:?})");
-            let bytes = postcard::to_stdvec(&WireError::at_level_5(error)).unwrap();
-            let back: WireError = postcard::from_bytes(&bytes).unwrap();
+            let bytes = binary::to_vec(&WireError::at_level_5(error)).unwrap();
+            let back: WireError = binary::from_bytes(&bytes).unwrap();
             assert_eq!(format!("{:?}", back.into_failure()), expected);
         }
     }
@@ -462,7 +463,7 @@ mod tests {
         }
 
         let failure = Failure::from(OperationError::from(OutOfRange(7)));
-        let bytes = postcard::to_stdvec(&WireError::from(&failure)).unwrap();
+        let bytes = binary::to_vec(&WireError::from(&failure)).unwrap();
         assert_eq!(bytes, b"\x18\x04list\x04no 7\x03\x01\x01\x07");
         let (_, failure) = round_trip(failure);
         assert!(failure.is_refusal() && !failure.is_retryable());

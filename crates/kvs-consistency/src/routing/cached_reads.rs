@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::internal::Shards;
+use kvs_core::internal::binary;
 use kvs_core::{CallOptions, Consistency, DbaError, Result};
 use tokio::time::timeout;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -86,7 +87,7 @@ impl CachedReads {
             return None;
         }
         let mut buffer = [0; QUERY_BYTES_MAX];
-        let encoded = postcard::to_slice(query.untyped(), &mut buffer).ok()?;
+        let encoded = binary::to_slice(query.untyped(), &mut buffer).ok()?;
         let hash = xxh3_64_with_seed(encoded, xxh3_64(name)) as usize;
         let mut running = self.running.lock_at(hash);
         let count = running.entry(hash).or_default();

@@ -9,6 +9,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::idempotency::REPLY_BYTES_MAX;
 use kvs_core::entity::{LocalEntities, RESULTS_KEPT};
 use kvs_core::env::Env;
+use kvs_core::internal::binary;
 use kvs_core::{
     CallOptions, CommandId, Dba, DbaError, IdempotencyKey, Result, RowKind, Scan, Store,
 };
@@ -175,7 +176,7 @@ async fn only_a_single_write_can_be_wrapped() {
 #[test]
 fn the_commands_keep_their_encoding() {
     let request = IdempotencyKey::new("k").unwrap().request(b"");
-    let encoded = postcard::to_stdvec(&request).unwrap();
+    let encoded = binary::to_vec(&request).unwrap();
     let bytes = || Bytes(vec![9]);
     for (command, number, rest) in [
         (KeyCommand::Idempotent { request: request.clone(), command: bytes() }, 4, &[1, 9][..]),

@@ -6,6 +6,7 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{TAG_POSTCARD, UNRECORDED_VERSION, Value};
+use crate::codec::binary;
 use crate::error::{DbaError, Result};
 
 /// An already encoded value, for code that handles values without knowing their type.
@@ -46,7 +47,7 @@ impl Encoded {
     /// ```
     pub fn version(&self) -> Option<u32> {
         let rest = self.0.strip_prefix(&[TAG_POSTCARD])?;
-        let version = postcard::take_from_bytes(rest).ok().map(|(version, _)| version);
+        let version = binary::take(rest).ok().map(|(version, _)| version);
         version.filter(|_| !rest.starts_with(UNRECORDED_VERSION))
     }
 

@@ -13,6 +13,7 @@
 //! stored as [`Json`]. [`ordered`] is an order-preserving encoding for keys. [`Encoded`] carries values of unknown
 //! type, and tables store [records](Record). [`Shapes`] describe a stored type.
 
+pub(crate) mod binary;
 mod encoded;
 mod json;
 pub mod ordered;
@@ -127,7 +128,7 @@ fn split_version<T>(bytes: &[u8]) -> Result<(u32, &[u8])> {
     if *tag != TAG_POSTCARD {
         return Err(DbaError::decode(what, format!("unknown codec tag {tag:#04x}")));
     }
-    postcard::take_from_bytes(rest).map_err(|error| DbaError::decode(what, error))
+    binary::take(rest).map_err(|error| DbaError::decode(what, error))
 }
 
 fn body_from_bytes<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
@@ -135,7 +136,7 @@ fn body_from_bytes<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
 }
 
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
-    match postcard::take_from_bytes(body)? {
+    match binary::take(body)? {
         (value, []) => Ok(value),
         (_, rest) => Err(Error(format!("{} bytes are left over", rest.len()))),
     }
@@ -154,18 +155,9 @@ fn newer<T>(found: u32, known: u32) -> DbaError {
 #[error("{0}")]
 struct Error(String);
 
-/// The error for a type that calls `deserialize_any`.
-const NOT_SELF_DESCRIBING: &str = "the type needs a self-describing format";
-
-impl From<postcard::Error> for Error {
-    fn from(error: postcard::Error) -> Self {
-        match error {
-            postcard::Error::WontImplement => Self(NOT_SELF_DESCRIBING.to_owned()),
-            postcard::Error::SerdeDeCustom => {
-                Self("the bytes are not a valid value of this type".to_owned())
-            }
-            error => Self(error.to_string()),
-        }
+impl From<binary::Error> for Error {
+    fn from(error: binary::Error) -> Self {
+        Self(error.to_string())
     }
 }
 

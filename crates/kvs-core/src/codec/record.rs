@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::versioned::{self, Schema, Versioned, has_older_versions};
 use super::{FIRST_VERSION, Value, json, newer};
+use crate::codec::binary;
 use crate::error::{DbaError, Result};
 
 const TAG_JSON: u8 = 0x02;
@@ -101,7 +102,7 @@ fn text<T: Serialize + DeserializeOwned>(value: &T, version: u32) -> Result<Json
 impl Value for JsonRecord {
     fn encode_into(&self, out: &mut Vec<u8>) -> Result<()> {
         out.push(TAG_JSON);
-        postcard::to_io(&self.version, &mut *out).map_err(|error| DbaError::encode(WHAT, error))?;
+        binary::write(&self.version, &mut *out).map_err(|error| DbaError::encode(WHAT, error))?;
         out.extend_from_slice(self.text.as_bytes());
         Ok(())
     }
@@ -110,8 +111,7 @@ impl Value for JsonRecord {
         let [TAG_JSON, rest @ ..] = bytes else {
             return Err(DbaError::decode(WHAT, "the tag is unknown"));
         };
-        let (version, text) =
-            postcard::take_from_bytes(rest).map_err(|error| DbaError::decode(WHAT, error))?;
+        let (version, text) = binary::take(rest).map_err(|error| DbaError::decode(WHAT, error))?;
         if version == 0 {
             return Err(DbaError::decode(WHAT, "schema version 0 is invalid"));
         }

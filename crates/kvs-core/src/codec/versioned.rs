@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{FIRST_VERSION, Shapes, TAG_POSTCARD, UNRECORDED_VERSION, Value};
+use crate::codec::binary;
 use crate::error::{DbaError, Result};
 
 /// A versioned type. Each version names its predecessor and migrates from it.
@@ -94,7 +95,7 @@ impl<T> From<T> for Versioned<T> {
 impl<T: Schema> Value for Versioned<T> {
     fn encode_into(&self, out: &mut Vec<u8>) -> Result<()> {
         out.push(TAG_POSTCARD);
-        postcard::to_io(&T::VERSION, &mut *out)
+        binary::write(&T::VERSION, &mut *out)
             .map_err(|error| DbaError::encode(std::any::type_name::<T>(), error))?;
         super::encode(&self.0, out)
     }

@@ -1,11 +1,10 @@
 //! A postcard serializer that records a [`Trace`] of the value's structure.
 
-use postcard::ser_flavors::Flavor;
 use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
 
-use super::Error;
 use super::round_trip::{Trace, lost};
 use super::structure::{field_serializers, structure_methods};
+use super::{Error, binary};
 
 /// Appends the value's postcard encoding to `out`.
 pub(super) fn write<T: Serialize>(
@@ -13,32 +12,12 @@ pub(super) fn write<T: Serialize>(
     out: &mut Vec<u8>,
     trace: &mut Trace,
 ) -> Result<(), Error> {
-    value.serialize(&mut Writer { postcard: postcard::Serializer { output: Output(out) }, trace })
+    value.serialize(&mut Writer { postcard: postcard::Serializer::from_flavor(out), trace })
 }
 
 struct Writer<'a> {
-    postcard: postcard::Serializer<Output<'a>>,
+    postcard: postcard::Serializer<&'a mut Vec<u8>>,
     trace: &'a mut Trace,
-}
-
-struct Output<'a>(&'a mut Vec<u8>);
-
-impl Flavor for Output<'_> {
-    type Output = ();
-
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
-        Ok(())
-    }
 }
 
 impl Writer<'_> {
@@ -58,7 +37,7 @@ impl Writer<'_> {
 macro_rules! as_postcard {
     ($($method:ident($($value:ident: $type:ty)?)),* $(,)?) => {$(
         fn $method(self, $($value: $type)?) -> Result<(), Error> {
-            Ok(self.postcard.$method($($value)?)?)
+            Ok(self.postcard.$method($($value)?).map_err(binary::Error::from)?)
         }
     )*};
 }
@@ -89,7 +68,7 @@ impl Serializer for &mut Writer<'_> {
     );
 
     fn collect_str<T: std::fmt::Display + ?Sized>(self, value: &T) -> Result<(), Error> {
-        Ok(self.postcard.collect_str(value)?)
+        Ok(self.postcard.collect_str(value).map_err(binary::Error::from)?)
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
@@ -107,7 +86,7 @@ impl Serializer for &mut Writer<'_> {
 
     fn serialize_seq(self, len: Option<usize>) -> Result<Self, Error> {
         let len = len.ok_or_else(|| lost("a list or map has an unknown length"))?;
-        self.postcard.serialize_seq(Some(len))?;
+        self.postcard.serialize_seq(Some(len)).map_err(binary::Error::from)?;
         Ok(self)
     }
 

@@ -10,6 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::{EngineError, EngineResult, Verifier};
+use crate::codec::binary;
 use crate::data_dir::{Folder, is_damage};
 use crate::error::{Damage, DbaError};
 
@@ -142,7 +143,7 @@ fn read_direct(path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
 
 /// Splits a value off `bytes`. An integer is a varint, a slice has its length before it, and a byte array is taken as it is.
 pub(super) fn take<'a, T: serde::Deserialize<'a>>(bytes: &mut &'a [u8]) -> Option<T> {
-    let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
+    let (value, rest) = binary::take(bytes).ok()?;
     *bytes = rest;
     Some(value)
 }

@@ -17,6 +17,7 @@ use std::ops::Bound;
 
 use super::lifecycle::MARKER;
 use crate::codec::Value;
+use crate::codec::binary;
 use crate::dba::{Dba, get_row};
 use crate::error::{DbaError, Result};
 use crate::format::{ending, typed};
@@ -119,7 +120,7 @@ pub fn state<S: Value>(header: &[u8]) -> Result<S> {
 pub(super) fn generation(header: &[u8]) -> Result<u64> {
     // The state is a typed value, whose first field follows two bytes of tags.
     let fields = decode(header)?.1.get(2..).unwrap_or_default();
-    let first = postcard::take_from_bytes(fields);
+    let first = binary::take(fields);
     first
         .map(|(generation, _)| generation)
         .map_err(|error| DbaError::decode("entity header", error))

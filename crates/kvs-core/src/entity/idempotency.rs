@@ -233,6 +233,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::codec::binary;
     use crate::format::stored_key::RowKind;
     use crate::store::Store;
 
@@ -260,7 +261,7 @@ mod tests {
         assert_eq!(writes(&empty, b"ok", 1).unwrap(), expected.making_room());
 
         let request = IdempotentRequest { digest: 7, ..request("k") };
-        assert_eq!(postcard::to_stdvec(&request).unwrap(), [1, b'k', 0x80, 0xdd, 0xdb, 1, 7]);
+        assert_eq!(binary::to_vec(&request).unwrap(), [1, b'k', 0x80, 0xdd, 0xdb, 1, 7]);
     }
 
     #[tokio::test]

@@ -396,6 +396,7 @@ mod tests {
     use std::num::NonZeroU32;
 
     use super::*;
+    use crate::codec::binary;
 
     /// Returns one command of each kind with its postcard bytes, which must never change.
     fn fixture() -> Vec<(Step, Vec<u8>)> {
@@ -459,8 +460,8 @@ mod tests {
     fn wire_format_is_stable() {
         for (step, bytes) in fixture() {
             let command = DirectoryCommand(step);
-            assert_eq!(postcard::to_stdvec(&command).unwrap(), bytes, "{command:?}");
-            assert_eq!(postcard::from_bytes::<DirectoryCommand>(&bytes).unwrap(), command);
+            assert_eq!(binary::to_vec(&command).unwrap(), bytes, "{command:?}");
+            assert_eq!(binary::from_bytes::<DirectoryCommand>(&bytes).unwrap(), command);
         }
     }
 }

@@ -45,7 +45,7 @@ impl Power {
     /// Returns whether the next write is applied, and whether it is acknowledged.
     fn draw(&self) -> (bool, bool) {
         let draw = |left: u64| left.checked_sub(1);
-        match self.writes_left.fetch_update(SeqCst, SeqCst, draw) {
+        match self.writes_left.try_update(SeqCst, SeqCst, draw) {
             Ok(1) => (self.failure.write_happens, false),
             Ok(_) => (true, true),
             Err(_) => (self.failure.is_transient, self.failure.is_transient),

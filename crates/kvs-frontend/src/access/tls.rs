@@ -56,6 +56,10 @@ fn acceptor(chain: &[u8], key: &[u8]) -> Result<TlsAcceptor, String> {
     }
     let key = PrivateKeyDer::from_pem_slice(key)
         .map_err(|problem| format!("invalid private key: {problem}"))?;
+    #[expect(
+        deprecated,
+        reason = "the provider with post-quantum algorithms needs a large C build"
+    )]
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .and_then(|config| config.with_no_client_auth().with_single_cert(chain, key))

@@ -48,7 +48,7 @@ impl Charge {
         let more = length.next_multiple_of(STEP_BYTES).saturating_sub(STEP_BYTES + self.bytes);
         let capacity = (self.budget.capacity)();
         let add = |used: usize| used.checked_add(more).filter(|used| *used <= capacity);
-        let fits = self.budget.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+        let fits = self.budget.used.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
         self.bytes += if fits { more } else { 0 };
         fits
     }

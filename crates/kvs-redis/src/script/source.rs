@@ -78,7 +78,7 @@ impl Script {
         self.compiles_quickly
             && self
                 .thread_runs
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down)
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, count_down)
                 .is_err()
     }
 

@@ -111,7 +111,7 @@ impl Budget {
     fn take(&self, bytes: usize) -> Option<usize> {
         let permits = self.permits_for(bytes);
         let rest = |free: usize| free.checked_sub(permits);
-        self.permits.fetch_update(Ordering::SeqCst, Ordering::SeqCst, rest).ok().map(|_| permits)
+        self.permits.try_update(Ordering::SeqCst, Ordering::SeqCst, rest).ok().map(|_| permits)
     }
 
     /// Like [`take`](Self::take), but waits in line.

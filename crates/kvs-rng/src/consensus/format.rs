@@ -1,5 +1,6 @@
 //! The disk and wire format: a version byte, then postcard, with no trailing bytes.
 
+use kvs_core::internal::binary;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -23,8 +24,8 @@ pub(crate) enum FormatError {
 /// Encodes `value`. `what` names it in errors.
 pub(crate) fn encode<T: Serialize>(what: &'static str, value: &T) -> Result<Vec<u8>, FormatError> {
     let malformed =
-        |error: postcard::Error| FormatError::Malformed { what, problem: error.to_string() };
-    postcard::to_extend(value, vec![VERSION]).map_err(malformed)
+        |error: binary::Error| FormatError::Malformed { what, problem: error.to_string() };
+    binary::append(value, vec![VERSION]).map_err(malformed)
 }
 
 /// Decodes a value, and rejects trailing bytes.
@@ -37,8 +38,8 @@ pub(crate) fn decode<T: DeserializeOwned>(
         return Err(FormatError::Version { what, found: *version });
     }
     let malformed =
-        |error: postcard::Error| FormatError::Malformed { what, problem: error.to_string() };
-    let (value, rest) = postcard::take_from_bytes(bytes).map_err(malformed)?;
+        |error: binary::Error| FormatError::Malformed { what, problem: error.to_string() };
+    let (value, rest) = binary::take(bytes).map_err(malformed)?;
     if rest.is_empty() { Ok(value) } else { Err(FormatError::Trailing { what, bytes: rest.len() }) }
 }
 

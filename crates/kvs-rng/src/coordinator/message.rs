@@ -6,6 +6,7 @@
 
 use std::fmt;
 
+use kvs_core::internal::binary;
 use kvs_core::{Key, Order, Range};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -71,13 +72,13 @@ impl MessageError {
 pub(super) fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, MessageError> {
     let mut bytes = Vec::with_capacity(USUAL_BYTES);
     bytes.push(VERSION);
-    postcard::to_io(message, bytes).map_err(MessageError::new)
+    binary::append(message, bytes).map_err(MessageError::new)
 }
 
 /// Decodes a message, and rejects trailing bytes.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MessageError> {
     match bytes {
-        [VERSION, body @ ..] => match postcard::take_from_bytes(body) {
+        [VERSION, body @ ..] => match binary::take(body) {
             Ok((message, [])) => Ok(message),
             Ok((_, rest)) => Err(MessageError::new(format!("{} trailing bytes", rest.len()))),
             Err(error) => Err(MessageError::new(error)),

@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use foca::{BroadcastHandler, Invalidates};
+use kvs_core::internal::binary;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -35,14 +36,14 @@ pub(super) struct Item {
 }
 
 impl Item {
-    pub(super) fn encode(&self) -> Result<Vec<u8>, postcard::Error> {
-        postcard::to_extend(self, vec![VERSION])
+    pub(super) fn encode(&self) -> Result<Vec<u8>, binary::Error> {
+        binary::append(self, vec![VERSION])
     }
 
     /// Returns `None` unless the bytes are exactly one advert of this version.
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (&VERSION, item) = bytes.split_first()? else { return None };
-        let (item, rest) = postcard::take_from_bytes(item).ok()?;
+        let (item, rest) = binary::take(item).ok()?;
         rest.is_empty().then_some(item)
     }
 

@@ -130,7 +130,7 @@ impl Envelope {
         let mut nonce = [0; NONCE_BYTES];
         random.fill(&mut nonce);
         let payload = Payload { msg: message, aad: &self.associated };
-        let sealed = cipher.encrypt(XNonce::from_slice(&nonce), payload).ok()?;
+        let sealed = cipher.encrypt(&XNonce::from(nonce), payload).ok()?;
         Some([&[SEALED], nonce.as_slice(), &sealed].concat())
     }
 
@@ -150,11 +150,11 @@ impl Envelope {
     }
 
     fn open_sealed(&self, body: &[u8]) -> Result<Vec<u8>, OpenError> {
-        let (nonce, sealed) = body.split_at_checked(NONCE_BYTES).ok_or(OpenError::Short)?;
+        let (nonce, sealed) = body.split_first_chunk::<NONCE_BYTES>().ok_or(OpenError::Short)?;
         if sealed.len() < TAG_BYTES {
             return Err(OpenError::Short);
         }
-        let nonce = XNonce::from_slice(nonce);
+        let nonce = &XNonce::from(*nonce);
         let open = |cipher: &XChaCha20Poly1305| {
             cipher.decrypt(nonce, Payload { msg: sealed, aad: &self.associated }).ok()
         };

@@ -1,5 +1,7 @@
 //! The payload of a datagram.
 
+use kvs_core::internal::binary;
+
 use super::datagram::MESSAGE_MAX;
 use super::identity::Identity;
 
@@ -22,11 +24,11 @@ pub(crate) enum Message<'a> {
 }
 
 impl<'a> Message<'a> {
-    pub(super) fn encode(&self) -> Result<Vec<u8>, postcard::Error> {
+    pub(super) fn encode(&self) -> Result<Vec<u8>, binary::Error> {
         match self {
             Self::Gossip(packet) => Ok([&[GOSSIP], *packet].concat()),
             Self::Knock => Ok(vec![KNOCK]),
-            Self::Here(identity) => postcard::to_extend(identity, vec![HERE]),
+            Self::Here(identity) => binary::append(identity, vec![HERE]),
         }
     }
 
@@ -37,7 +39,7 @@ impl<'a> Message<'a> {
             GOSSIP => Some(Self::Gossip(content)),
             KNOCK if content.is_empty() => Some(Self::Knock),
             HERE => {
-                let (identity, rest) = postcard::take_from_bytes(content).ok()?;
+                let (identity, rest) = binary::take(content).ok()?;
                 rest.is_empty().then_some(Self::Here(identity))
             }
             _ => None,

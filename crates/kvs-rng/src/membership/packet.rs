@@ -1,6 +1,7 @@
 //! Inspecting packets before they reach the failure detector.
 
 use foca::{Header, Member};
+use kvs_core::internal::binary;
 
 use super::identity::Identity;
 use crate::identity::NodeId;
@@ -13,8 +14,8 @@ pub(super) struct Packet<'a> {
 }
 
 impl<'a> Packet<'a> {
-    pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, postcard::Error> {
-        let (header, rest) = postcard::take_from_bytes(bytes)?;
+    pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, binary::Error> {
+        let (header, rest) = binary::take(bytes)?;
         Ok(Self { header, rest })
     }
 
@@ -28,7 +29,7 @@ impl<'a> Packet<'a> {
             _ => (0, self.rest),
         };
         let members = (0..count).map_while(move |_| {
-            let (member, after) = postcard::take_from_bytes::<Member<Identity>>(rest).ok()?;
+            let (member, after) = binary::take::<Member<Identity>>(rest).ok()?;
             rest = after;
             Some(member.id().node)
         });
@@ -56,11 +57,10 @@ mod tests {
 
     fn packet(message: Message<Identity>) -> Vec<u8> {
         let header = Header { src: identity(1), src_incarnation: 2, dst: identity(2), message };
-        let mut bytes = postcard::to_stdvec(&header).unwrap();
+        let mut bytes = binary::to_vec(&header).unwrap();
         bytes.extend(2_u16.to_be_bytes());
         for n in [3, 4] {
-            bytes
-                .extend(postcard::to_stdvec(&Member::new(identity(n), 5, State::Suspect)).unwrap());
+            bytes.extend(binary::to_vec(&Member::new(identity(n), 5, State::Suspect)).unwrap());
         }
         bytes.extend(b"adverts");
         bytes

@@ -4,6 +4,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use kvs_core::internal::binary;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -76,14 +77,14 @@ const VERSION: u8 = 1;
 
 /// Encodes a message with version 1.
 pub(super) fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, Fault> {
-    postcard::to_extend(message, vec![VERSION]).map_err(not_ready)
+    binary::append(message, vec![VERSION]).map_err(not_ready)
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, BucketStoreError> {
     let [VERSION, body @ ..] = bytes else {
         return Err("unknown message version".into());
     };
-    match postcard::take_from_bytes(body)? {
+    match binary::take(body)? {
         (message, []) => Ok(message),
         _ => Err("the message has trailing bytes".into()),
     }

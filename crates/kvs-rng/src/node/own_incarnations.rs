@@ -10,6 +10,7 @@
 
 use kvs_core::engine::WriteSet;
 use kvs_core::env::Env;
+use kvs_core::internal::binary;
 use kvs_core::{DbaError, RowKind, Store};
 use serde::{Deserialize, Serialize};
 
@@ -66,12 +67,12 @@ impl OwnIncarnations {
     }
 
     pub(super) fn encode(&self) -> Result<Vec<u8>, DbaError> {
-        postcard::to_extend(&self.0, vec![VERSION]).map_err(|error| DbaError::encode(WHAT, error))
+        binary::append(&self.0, vec![VERSION]).map_err(|error| DbaError::encode(WHAT, error))
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, DbaError> {
         let problem = match bytes {
-            [VERSION, body @ ..] => match postcard::take_from_bytes(body) {
+            [VERSION, body @ ..] => match binary::take(body) {
                 Ok((own, [])) => return Ok(Self(own)),
                 Ok(_) => "trailing bytes".to_owned(),
                 Err(error) => error.to_string(),

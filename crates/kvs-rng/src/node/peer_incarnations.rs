@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use kvs_core::engine::WriteSet;
+use kvs_core::internal::binary;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, RowKind, Store};
 use tokio::sync::Mutex;
@@ -183,7 +184,7 @@ impl fmt::Debug for PeerIncarnations {
 fn encode(known: &BTreeMap<NodeId, Known>) -> Result<Vec<u8>, DbaError> {
     let announced =
         known.iter().filter_map(|(node, peer_state)| peer_state.announced.map(|run| (*node, run)));
-    postcard::to_extend(&announced.collect::<Vec<_>>(), vec![VERSION])
+    binary::append(&announced.collect::<Vec<_>>(), vec![VERSION])
         .map_err(|error| DbaError::decode(WHAT, error))
 }
 
@@ -196,7 +197,7 @@ fn decode(bytes: &[u8]) -> Result<BTreeMap<NodeId, Known>, DbaError> {
         }
         None => return Err(DbaError::decode(WHAT, "no bytes")),
     };
-    let rows: Vec<(NodeId, Run)> = match postcard::take_from_bytes(body) {
+    let rows: Vec<(NodeId, Run)> = match binary::take(body) {
         Ok((rows, [])) => rows,
         Ok(_) => return Err(DbaError::decode(WHAT, "trailing bytes")),
         Err(error) => return Err(DbaError::decode(WHAT, error)),

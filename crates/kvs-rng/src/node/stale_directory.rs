@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kvs_core::Key;
+use kvs_core::internal::binary;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
@@ -60,7 +61,7 @@ pub(super) async fn answer(
         partition: last.key.partition().to_vec(),
         clustering: last.key.clustering().to_vec(),
     });
-    postcard::to_extend(&known, vec![VERSION])
+    binary::append(&known, vec![VERSION])
         .map_err(|error| Fault::new(faults::NOT_READY, error.to_string()))
 }
 
@@ -68,7 +69,7 @@ fn decode_reply(bytes: &[u8]) -> Result<Option<LastWrite>, String> {
     let [VERSION, body @ ..] = bytes else {
         return Err("unknown reply version".to_owned());
     };
-    let known: Option<LastWriteReply> = match postcard::take_from_bytes(body) {
+    let known: Option<LastWriteReply> = match binary::take(body) {
         Ok((known, [])) => known,
         Ok(_) => return Err("the reply has trailing bytes".to_owned()),
         Err(error) => return Err(error.to_string()),

@@ -182,6 +182,7 @@ impl From<VersionVector> for Vec<(NodeId, u64)> {
 
 #[cfg(test)]
 mod tests {
+    use kvs_core::internal::binary;
     use proptest::prelude::*;
 
     use super::super::samples::{dot, node, vector};
@@ -241,8 +242,8 @@ mod tests {
 
         #[test]
         fn it_survives_postcard(vector in vector()) {
-            let bytes = postcard::to_stdvec(&vector).unwrap();
-            prop_assert_eq!(postcard::from_bytes::<VersionVector>(&bytes).unwrap(), vector);
+            let bytes = binary::to_vec(&vector).unwrap();
+            prop_assert_eq!(binary::from_bytes::<VersionVector>(&bytes).unwrap(), vector);
         }
     }
 }

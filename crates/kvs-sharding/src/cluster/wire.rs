@@ -20,6 +20,7 @@
 use std::time::Duration;
 
 use kvs_core::DbaError;
+use kvs_core::internal::binary;
 use kvs_rng::identity::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -90,15 +91,14 @@ impl<'a> Request<'a> {
     pub(super) fn to_bytes(&self) -> Result<Vec<u8>, String> {
         let mut bytes = Vec::with_capacity(64 + self.header.entity.len() + self.message.len());
         bytes.push(VERSION);
-        postcard::to_io(&self.header, &mut bytes).map_err(|error| error.to_string())?;
+        binary::write(&self.header, &mut bytes).map_err(|error| error.to_string())?;
         bytes.extend_from_slice(self.message);
         Ok(bytes)
     }
 
     pub(super) fn from_bytes(bytes: &'a [u8]) -> Result<Self, String> {
         let rest = versioned(bytes)?;
-        let (header, message) =
-            postcard::take_from_bytes(rest).map_err(|error| format!("request: {error}"))?;
+        let (header, message) = binary::take(rest).map_err(|error| format!("request: {error}"))?;
         Ok(Self { header, message })
     }
 }
@@ -114,7 +114,7 @@ impl Response {
             Self::Refused(refused) => {
                 bytes.push(REFUSED);
                 // A failure leaves a truncated response, which the receiver rejects.
-                let _ = postcard::to_io(&refused.to_wire(), &mut bytes);
+                let _ = binary::write(&refused.to_wire(), &mut bytes);
             }
         }
         bytes
@@ -123,7 +123,7 @@ impl Response {
     pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
         match versioned(bytes)? {
             [REPLY, reply @ ..] => Ok(Self::Reply(reply.to_vec())),
-            [REFUSED, rest @ ..] => match postcard::take_from_bytes(rest) {
+            [REFUSED, rest @ ..] => match binary::take(rest) {
                 Ok((refused, [])) => Ok(Self::Refused(Refused::classified(refused))),
                 Ok((_, rest)) => Err(format!("response: {} bytes are left over", rest.len())),
                 Err(error) => Err(format!("response: {error}")),

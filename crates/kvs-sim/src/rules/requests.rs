@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvs_core::internal::binary;
 use kvs_rng::coordinator::message::{DIGESTS, READ, STORE};
 use kvs_rng::hash::Bucket;
 use kvs_rng::layout::Stage;
@@ -135,7 +136,7 @@ impl Requests {
 
     /// Rewrites a request to the node's own layout version, if only the disabled rule would reject it.
     fn under(&self, request: &Frame, mine: &[u8]) -> Option<Frame> {
-        let mine: u64 = postcard::from_bytes(mine).ok()?;
+        let mine: u64 = binary::from_bytes(mine).ok()?;
         let store = Store::read(request)?;
         let moved = self.world.newest_layout()?.since(store.bucket);
         let is_left_out = match self.world.scenario.without? {
@@ -154,17 +155,16 @@ impl Requests {
         let (since, bucket, answer) = match request.code {
             READ => {
                 let body = request.body.strip_prefix(&[VERSION])?;
-                let ((since, partition), _) =
-                    postcard::take_from_bytes::<(u64, Vec<u8>)>(body).ok()?;
+                let ((since, partition), _) = binary::take::<(u64, Vec<u8>)>(body).ok()?;
                 let held = Versions::default().encode();
-                (since, layout.bucket_of(&partition), postcard::to_stdvec(&(DONE, held)))
+                (since, layout.bucket_of(&partition), binary::to_vec(&(DONE, held)))
             }
             code => {
                 let Store { since, bucket, .. } = Store::read(request)?;
                 let is_complete = true;
                 let answer = match code {
-                    DIGESTS => postcard::to_stdvec(&(DONE, Leaves::default(), is_complete)),
-                    _ => postcard::to_stdvec(&(DONE, Vec::<u8>::new())),
+                    DIGESTS => binary::to_vec(&(DONE, Leaves::default(), is_complete)),
+                    _ => binary::to_vec(&(DONE, Vec::<u8>::new())),
                 };
                 (since, bucket, answer)
             }
@@ -187,12 +187,12 @@ struct Store<'a> {
 impl<'a> Store<'a> {
     fn read(request: &'a Frame) -> Option<Self> {
         let body = request.body.strip_prefix(&[VERSION])?;
-        let ((since, bucket), items) = postcard::take_from_bytes::<(u64, u32)>(body).ok()?;
+        let ((since, bucket), items) = binary::take::<(u64, u32)>(body).ok()?;
         Some(Self { since, bucket: Bucket(bucket), items })
     }
 
     fn body(&self) -> Vec<u8> {
-        let head = message(postcard::to_stdvec(&(self.since, self.bucket.0)));
+        let head = message(binary::to_vec(&(self.since, self.bucket.0)));
         [&head, self.items].concat()
     }
 }
@@ -201,6 +201,6 @@ fn answer(request: &Frame, body: Vec<u8>) -> Frame {
     Frame { kind: Kind::Answer, id: request.id, code: 0, body }
 }
 
-fn message(encoded: postcard::Result<Vec<u8>>) -> Vec<u8> {
+fn message(encoded: Result<Vec<u8>, binary::Error>) -> Vec<u8> {
     [vec![VERSION], encoded.unwrap_or_default()].concat()
 }

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kvs_core::DbaError;
+use kvs_core::internal::binary;
 use kvs_feed::FeedPosition;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -40,7 +41,7 @@ impl EventId {
 impl fmt::Display for EventId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bytes = Vec::with_capacity(8 + 16 * self.0.len());
-        let bytes = postcard::to_extend(&(VERSION, &self.0), bytes).or(Err(fmt::Error))?;
+        let bytes = binary::append(&(VERSION, &self.0), bytes).or(Err(fmt::Error))?;
         f.write_str(&URL_SAFE_NO_PAD.encode(bytes))
     }
 }
@@ -50,7 +51,7 @@ impl FromStr for EventId {
 
     fn from_str(text: &str) -> Result<Self, DbaError> {
         let bytes = URL_SAFE_NO_PAD.decode(text).unwrap_or_default();
-        match postcard::take_from_bytes(&bytes) {
+        match binary::take(&bytes) {
             Ok(((VERSION, positions), [])) => Ok(Self(positions)),
             _ => Err(DbaError::decode("event id", "it isn't an id that a stream has sent")),
         }

@@ -5,7 +5,8 @@ use serde::de::{
     Visitor,
 };
 
-use super::{ABSENT, END, ESCAPE, ESCAPED_ZERO, Error, NOT_SELF_DESCRIBING, PRESENT, raw};
+use super::{ABSENT, END, ESCAPE, ESCAPED_ZERO, Error, PRESENT, raw};
+use crate::codec::binary;
 
 pub(super) struct Deserializer<'a> {
     pub(super) input: &'a [u8],
@@ -99,7 +100,7 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'_> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
-        Err(Error::custom(NOT_SELF_DESCRIBING))
+        Err(binary::Error::NotSelfDescribing.into())
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

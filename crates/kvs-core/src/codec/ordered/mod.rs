@@ -32,8 +32,8 @@ use std::marker::PhantomData;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, DeserializeSeed};
 
+use super::Error;
 use super::round_trip::{Rewritten, Trace};
-use super::{Error, NOT_SELF_DESCRIBING};
 use crate::error::{DbaError, Result};
 
 pub(super) use raw::NAME as RAW_NAME;

@@ -24,6 +24,7 @@ use super::ordered::{self, OrderedBytes};
 use super::round_trip::Trace;
 use super::versioned::has_older_versions;
 use super::{Encoded, FIRST_VERSION, Schema, TAG_POSTCARD, writer};
+use crate::codec::binary;
 use crate::error::{DbaError, Result, without_paths};
 use from_json::FromJson;
 
@@ -221,7 +222,7 @@ impl Shapes {
     /// [`Encode`](DbaError::Encode) if `json` doesn't have the shape.
     pub fn value_from_json(&self, version: Option<u32>, json: &Json) -> Result<Vec<u8>> {
         let shape = self.value_shape(version)?;
-        let prefix = postcard::to_io(&shape.version, vec![TAG_POSTCARD]);
+        let prefix = binary::append(&shape.version, vec![TAG_POSTCARD]);
         let mut bytes = prefix.map_err(|error| unencodable(shape, error))?;
         writer::write(&FromJson::new(shape, json), &mut bytes, &mut Trace::unchecked())
             .map_err(|error| unencodable(shape, error))?;
@@ -302,7 +303,7 @@ impl TryFrom<Vec<Shape>> for Shapes {
             return Err(DbaError::encode("shapes", "a struct has two fields of the same name"));
         }
         shapes.sort_by_key(|shape| shape.version);
-        let encoded = postcard::to_io(&shapes, Vec::new());
+        let encoded = binary::append(&shapes, Vec::new());
         let encoded = encoded.map_err(|error| DbaError::encode("shapes", error))?;
         crate::limits::at_most("bytes in a type's shapes", encoded.len(), SHAPES_BYTES_MAX)?;
         Ok(Self(Arc::new(Versions { shapes, encoded: encoded.into() })))

@@ -11,7 +11,7 @@ use serde::de::{
 use serde_json::{Map, Number, Value as Json, json};
 
 use super::{DEPTH_MAX, Node, Shape};
-use crate::codec::{Bytes, Error, ordered};
+use crate::codec::{Bytes, Error, binary, ordered};
 
 /// The maximum number of JSON values in a result, which bounds its memory.
 const VALUES_MAX: usize = 1 << 21;
@@ -21,8 +21,9 @@ const NAME_BYTES_PER_VALUE: usize = 64;
 /// Decodes a value's body.
 pub(super) fn from_postcard(shape: &Shape, body: &[u8]) -> Result<Json, Error> {
     let (budget, mut input) = (budget(body), postcard::Deserializer::from_bytes(body));
-    let json = ToJson { shape, node: 0, depth: 0, budget: &budget }.deserialize(&mut input)?;
-    match input.finalize()? {
+    let json = ToJson { shape, node: 0, depth: 0, budget: &budget }.deserialize(&mut input);
+    let json = json.map_err(binary::Error::from)?;
+    match input.finalize().map_err(binary::Error::from)? {
         [] => Ok(json),
         rest => Err(Error(format!("{} bytes are left over", rest.len()))),
     }

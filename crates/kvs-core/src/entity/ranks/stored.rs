@@ -13,6 +13,7 @@ use super::Part;
 use super::index::separator;
 use super::scanned::{PAGE, Scanned, between};
 use crate::batch::{Batch, Op};
+use crate::codec::binary;
 use crate::codec::{Bytes, Value};
 use crate::dba::{Dba, get_row};
 use crate::error::{DbaError, Result};
@@ -66,7 +67,7 @@ impl<'a> Journal<'a> {
     }
 
     fn decode(row: &'a [u8]) -> Result<Self> {
-        match row.strip_prefix(&VERSION).map(postcard::take_from_bytes::<(u64, usize, &[u8])>) {
+        match row.strip_prefix(&VERSION).map(binary::take::<(u64, usize, &[u8])>) {
             Some(Ok(((checkpoint, len, changes), []))) => Ok(Self { checkpoint, len, changes }),
             _ => Err(DbaError::decode("journal of stored counts", "it is damaged")),
         }
@@ -79,7 +80,7 @@ impl<'a> Journal<'a> {
             (len, bytes) = (len + 1, bytes + 3 + key.len());
         }
         let row = Vec::with_capacity(HEAD_BYTES_MAX + bytes);
-        let mut row: Vec<u8> = postcard::to_extend(&(VERSION, self.checkpoint, len, bytes), row)
+        let mut row: Vec<u8> = binary::append(&(VERSION, self.checkpoint, len, bytes), row)
             .map_err(|error| DbaError::encode("journal of stored counts", error))?;
         row.extend_from_slice(self.changes);
         for (key, is_put) in changes_in(ops, prefix) {

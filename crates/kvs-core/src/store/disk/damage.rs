@@ -10,6 +10,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::Disk;
 use super::spans::{Spans, bounds, point, span};
+use crate::codec::binary;
 use crate::dba::StoredRow;
 use crate::engine::{EngineError, Io, Wait, WriteSet};
 use crate::error::{Damage, DbaError, Result, TransientRead};
@@ -130,15 +131,14 @@ pub(super) fn add_bounded(spans: &mut Spans, range: &Range) {
 
 /// Returns the write that stores the lost ranges.
 pub(super) fn encode_lost(lost: &Spans) -> Result<WriteSet> {
-    let value =
-        postcard::to_extend(lost, vec![VERSION]).map_err(|it| DbaError::encode(WHAT, it))?;
+    let value = binary::append(lost, vec![VERSION]).map_err(|it| DbaError::encode(WHAT, it))?;
     let mut writes = WriteSet::default();
     writes.stored(LOST_KEY, (!lost.is_empty()).then_some(&value));
     Ok(writes)
 }
 
 pub(super) fn decode_lost(bytes: &[u8]) -> Result<Spans> {
-    match bytes.strip_prefix(&[VERSION]).map(postcard::take_from_bytes) {
+    match bytes.strip_prefix(&[VERSION]).map(binary::take) {
         Some(Ok((lost, []))) => Ok(lost),
         _ => Err(DbaError::decode(WHAT, "unknown format")),
     }

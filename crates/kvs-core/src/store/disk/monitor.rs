@@ -83,9 +83,9 @@ impl Monitor {
         self.with(wait, work)
     }
 
-    /// Asks the engine something that must not block. While it is being replaced, the reply is the default.
+    /// Asks the engine something that must not block. While a rebuild replaces it, or waits to, the reply is the default.
     fn ask<T: Default>(&self, ask: impl FnOnce(&dyn Engine) -> T) -> T {
-        self.engine.try_read_recursive().and_then(|it| it.as_deref().map(ask)).unwrap_or_default()
+        self.engine.try_read().and_then(|it| it.as_deref().map(ask)).unwrap_or_default()
     }
 
     /// Waits for as long as a simulated disk takes or hangs. Like a real call, the wait counts as running even if its caller gives up.

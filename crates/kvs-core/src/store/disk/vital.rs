@@ -26,6 +26,7 @@ use super::damage::{LOST_KEY, decode_lost, encode_lost};
 use super::spans::{Spans, bounds};
 use super::{Disk, Monitor};
 use crate::codec::Bytes;
+use crate::codec::binary;
 use crate::data_dir::repair;
 use crate::data_dir::sync_position::Loss;
 use crate::engine::{Engine, EngineError, EngineResult, Io, Visit, Wait, WriteSet};
@@ -83,7 +84,7 @@ impl VitalCopy {
             let (checksum, rest) = rest.split_first_chunk()?;
             let (body, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
             let body = (xxh3_64(body).to_be_bytes() == *checksum).then_some(body)?;
-            for (Bytes(key), value) in postcard::from_bytes::<Body>(body).ok()? {
+            for (Bytes(key), value) in binary::from_bytes::<Body>(body).ok()? {
                 set(&mut rows, key, value.map(|Bytes(value)| value));
             }
             if rest.is_empty() {
@@ -109,7 +110,7 @@ fn set(rows: &mut Rows, key: Vec<u8>, value: Option<Vec<u8>>) {
 fn frame<'a>(rows: &Rows, keys: impl Iterator<Item = &'a Vec<u8>>) -> EngineResult<Vec<u8>> {
     let body =
         Body::from_iter(keys.map(|key| (Bytes(key.clone()), rows.get(key).cloned().map(Bytes))));
-    let body = postcard::to_stdvec(&body).map_err(EngineError::write)?;
+    let body = binary::to_vec(&body).map_err(EngineError::write)?;
     let length = u32::try_from(body.len()).map_err(EngineError::write)?;
     Ok([&length.to_be_bytes()[..], &xxh3_64(&body).to_be_bytes(), &body].concat())
 }

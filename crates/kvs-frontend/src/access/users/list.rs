@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kvs::DbaError;
 use kvs::env::Env;
+use kvs::internal::binary;
 use serde::de::DeserializeOwned;
 
 use super::commands::CommandInfo;
@@ -164,9 +165,9 @@ impl UserList {
         let bytes = if self.has_salted_hashes() {
             let users =
                 users.map(|it| (User { passwords: Vec::new(), ..it.clone() }, &it.passwords));
-            postcard::to_extend(&(self.is_default_disabled, Vec::from_iter(users)), vec![SALTED])
+            binary::append(&(self.is_default_disabled, Vec::from_iter(users)), vec![SALTED])
         } else {
-            postcard::to_extend(&(self.is_default_disabled, Vec::from_iter(users)), vec![UNSALTED])
+            binary::append(&(self.is_default_disabled, Vec::from_iter(users)), vec![UNSALTED])
         };
         let bytes = bytes.map_err(|error| DbaError::encode("the users", error))?;
         if bytes.len() > BYTES_MAX { Err(ChangeError::TooLarge) } else { Ok(bytes) }
@@ -188,7 +189,7 @@ impl UserList {
 }
 
 fn decode_all<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DbaError> {
-    match postcard::take_from_bytes(bytes) {
+    match binary::take(bytes) {
         Ok((value, [])) => Ok(value),
         _ => Err(DbaError::decode("the users", "the bytes are damaged")),
     }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use kvs::entities::Bytes;
+use kvs::internal::binary;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -112,11 +113,11 @@ pub(super) struct Batch<R> {
 
 /// Encodes a batch or its responses. A failure yields bytes that [`decode`] rejects.
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_io(value, vec![VERSION]).unwrap_or_default()
+    binary::append(value, vec![VERSION]).unwrap_or_default()
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    match postcard::take_from_bytes(bytes.strip_prefix(&[VERSION])?) {
+    match binary::take(bytes.strip_prefix(&[VERSION])?) {
         Ok((value, [])) => Some(value),
         _ => None,
     }

@@ -1,5 +1,6 @@
 //! The encoding of a layout.
 
+use kvs_core::internal::binary;
 use proptest::prelude::*;
 use proptest::sample::Index;
 
@@ -122,8 +123,8 @@ fn changes_keep_their_bytes() {
         (Change::Keep { saver: 7 }, "0b07".to_owned()),
         (Change::Resume { saver: 7 }, "0c07".to_owned()),
     ] {
-        assert_eq!(postcard::to_allocvec(&change).unwrap(), hex(&bytes), "{change:?}");
-        assert_eq!(postcard::from_bytes::<Change>(&hex(&bytes)).unwrap(), change);
+        assert_eq!(binary::to_vec(&change).unwrap(), hex(&bytes), "{change:?}");
+        assert_eq!(binary::from_bytes::<Change>(&hex(&bytes)).unwrap(), change);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::ops::Bound;
 
+use kvs_core::internal::binary;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Order, Range, Result, RowKind};
 use serde::de::DeserializeOwned;
@@ -222,7 +223,7 @@ fn append<T: Serialize>(
     value: &T,
 ) -> Result<Vec<u8>> {
     bytes.push(version);
-    let bytes = postcard::to_io(value, bytes);
+    let bytes = binary::append(value, bytes);
     bytes.map_err(|error| DbaError::encode(what, error))
 }
 
@@ -233,7 +234,7 @@ pub(crate) fn decode_as<T: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<T> {
     let problem = match bytes {
-        [found, body @ ..] if *found == version => match postcard::take_from_bytes(body) {
+        [found, body @ ..] if *found == version => match binary::take(body) {
             Ok((value, [])) => return Ok(value),
             Ok((_, rest)) => format!("{} bytes are left over", rest.len()),
             Err(error) => error.to_string(),

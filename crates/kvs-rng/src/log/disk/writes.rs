@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvs_core::entity::changelog;
+use kvs_core::internal::binary;
 use kvs_core::internal::two_phase;
 use kvs_core::limits;
 use kvs_core::store::Priority;
@@ -156,7 +157,7 @@ impl Writes {
             part.clear();
             part = write(entity, rows, part)?;
             limits::at_most(LENGTH, bytes.len() + part.len(), WRITES_BYTES_MAX)?;
-            bytes = postcard::to_io(&Value(&part), bytes)
+            bytes = binary::append(&Value(&part), bytes)
                 .map_err(|error| DbaError::encode(WHAT, error))?;
         }
         Self::of(bytes, priority)
@@ -351,7 +352,7 @@ impl<'de> Deserialize<'de> for Writes {
 
 /// Decodes the first value, and returns it with the remaining bytes.
 fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8])> {
-    postcard::take_from_bytes(bytes).map_err(|error| DbaError::decode(WHAT, error))
+    binary::take(bytes).map_err(|error| DbaError::decode(WHAT, error))
 }
 
 fn rows_of(writes: &Batch) -> impl Iterator<Item = Row<'_>> {
@@ -368,7 +369,7 @@ fn write<'a>(
     for Row(_, value) in &writes.rows {
         limits::check_value(value.as_ref().map_or(&[], |value| value.0))?;
     }
-    postcard::to_io(&writes, to).map_err(|error| DbaError::encode(WHAT, error))
+    binary::append(&writes, to).map_err(|error| DbaError::encode(WHAT, error))
 }
 
 /// Splits a payload into its tag without flags, its body and its stamp. The tag is invalid if the payload is too short.

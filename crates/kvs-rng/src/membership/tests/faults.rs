@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use foca::Header;
+use kvs_core::internal::binary;
 
 use super::world::{World, address, id};
 use crate::identity::{Incarnation, NodeId};
@@ -361,7 +362,7 @@ fn two_nodes_that_claim_one_address_are_told_apart() {
                 dst: to,
                 message: foca::Message::<Identity>::Announce,
             };
-            postcard::to_stdvec(&header).unwrap()
+            binary::to_vec(&header).unwrap()
         };
         for n in 1..=nodes {
             let to = world.gossip(n).identity();
@@ -431,7 +432,7 @@ fn nodes_beyond_the_limit_are_not_remembered() {
             dst: us,
             message: foca::Message::<Identity>::Announce,
         };
-        let message = [&[1], postcard::to_stdvec(&header).unwrap().as_slice()].concat();
+        let message = [&[1], binary::to_vec(&header).unwrap().as_slice()].concat();
         let datagram = super::fuzz::envelope().seal(&message, &random).unwrap();
         world.act(address(1), |gossip, now| {
             refused += u32::from(gossip.receive(now, &datagram, address(77)).is_err());

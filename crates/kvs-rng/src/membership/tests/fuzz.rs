@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use foca::Header;
 use kvs_core::env::SeededRandom;
+use kvs_core::internal::binary;
 
 use super::world::{address, id};
 use crate::identity::Incarnation;
@@ -61,7 +62,7 @@ fn fuzz_packets_that_begin_well() {
     ];
     let heads = messages.map(|message| {
         let header = Header { src: identity(2), src_incarnation: 0, dst: identity(1), message };
-        [&[1], postcard::to_stdvec(&header).unwrap().as_slice()].concat()
+        [&[1], binary::to_vec(&header).unwrap().as_slice()].concat()
     });
     bolero::check!().with_max_len(1200).for_each(|rest: &[u8]| {
         for head in &heads {

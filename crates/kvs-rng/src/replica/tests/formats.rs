@@ -1,5 +1,6 @@
 //! The stored formats must not change.
 
+use kvs_core::internal::binary;
 use kvs_core::{Order, RowKind, StoredRow};
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -104,11 +105,11 @@ fn leaves_travel_whole() {
     let mut leaves = Leaves::default();
     leaves.set(0, 1);
     leaves.set(255, u64::MAX);
-    let bytes = postcard::to_stdvec(&leaves).unwrap();
-    assert_eq!(postcard::from_bytes::<Leaves>(&bytes).unwrap(), leaves);
+    let bytes = binary::to_vec(&leaves).unwrap();
+    assert_eq!(binary::from_bytes::<Leaves>(&bytes).unwrap(), leaves);
     assert_eq!(leaves.differing(&Leaves::default()).collect::<Vec<_>>(), [0, 255]);
     for length in [0, 255, 257] {
-        let bytes = postcard::to_stdvec(&vec![0_u64; length]).unwrap();
-        assert!(postcard::from_bytes::<Leaves>(&bytes).is_err());
+        let bytes = binary::to_vec(&vec![0_u64; length]).unwrap();
+        assert!(binary::from_bytes::<Leaves>(&bytes).is_err());
     }
 }

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use kvs_core::internal::binary;
 use serde::{Deserialize, Serialize};
 
 use super::{Cause, HandshakeError, Refusal};
@@ -69,7 +70,7 @@ impl Hello {
     pub(super) fn frame(&self) -> Result<Frame, HandshakeError> {
         let mut body = MAGIC.to_vec();
         body.push(LAYOUT);
-        let body = postcard::to_extend(self, body).map_err(|error| {
+        let body = binary::append(self, body).map_err(|error| {
             HandshakeError::NotANode(format!("can't encode the hello: {error}"))
         })?;
         Ok(Frame { body, ..Frame::bare(Kind::Hello) })
@@ -85,7 +86,7 @@ impl Hello {
         if *layout != LAYOUT {
             return error(format!("unsupported hello version {layout} (expected {LAYOUT})"));
         }
-        match postcard::take_from_bytes::<Self>(rest) {
+        match binary::take::<Self>(rest) {
             Ok((_, [_, ..])) => error("the hello has trailing bytes".to_owned()),
             Ok((hello, [])) if hello.cluster_name.len() > CLUSTER_NAME_MAX => {
                 error(format!("the cluster name is too long ({} bytes)", hello.cluster_name.len()))

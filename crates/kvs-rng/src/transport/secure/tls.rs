@@ -57,6 +57,10 @@ impl Configs {
         let roots = Arc::new(roots);
         let chain = certificates("certificate", chain)?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| problem("key", error))?;
+        #[expect(
+            deprecated,
+            reason = "the provider with post-quantum algorithms needs a large C build"
+        )]
         let provider = Arc::new(ring::default_provider());
         let wrong = |error| problem("certificate", error);
         let server_verifier =

@@ -100,6 +100,10 @@ impl Bucket {
         let builder = settings.map_err(refused)?;
         // The library builds its HTTP client with the process-wide provider, and accepts no other. This
         // fails if one is already installed.
+        #[expect(
+            deprecated,
+            reason = "the provider with post-quantum algorithms needs a large C build"
+        )]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let builder = builder.with_http_connector(Connector(retries.clone()));
         let settings = builder.with_bucket_name(bucket);

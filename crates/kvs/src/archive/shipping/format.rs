@@ -14,6 +14,7 @@ use flate2::Compression;
 use flate2::bufread::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 use kvs_core::DbaError;
+use kvs_core::internal::binary;
 use kvs_rng::hash::Hashing;
 use kvs_rng::layout::Layout;
 use kvs_rng::log::shipping::{Offsets, Run};
@@ -209,12 +210,12 @@ pub(super) fn encode(
 ) -> Result<(Vec<u8>, Checksum), DbaError> {
     let encode = || {
         let mut bytes = match extension {
-            None => postcard::to_io(header, [MAGIC, &[1]].concat())?,
-            Some(extension) => postcard::to_io(&(header, extension), [MAGIC, &[2]].concat())?,
+            None => binary::append(header, [MAGIC, &[1]].concat())?,
+            Some(extension) => binary::append(&(header, extension), [MAGIC, &[2]].concat())?,
         };
         if !runs.is_empty() {
             let mut deflated = DeflateEncoder::new(bytes, Compression::fast());
-            deflated.write_all(&postcard::to_stdvec(runs)?)?;
+            deflated.write_all(&binary::to_vec(runs)?)?;
             bytes = deflated.finish()?;
         }
         let checksum = *blake3::hash(&bytes).as_bytes();
@@ -233,10 +234,10 @@ pub(super) fn decode<H: DeserializeOwned>(bytes: &[u8]) -> Result<Object<H>, Str
     let Some([version @ (1 | 2), body @ ..]) = content.strip_prefix(MAGIC) else {
         return Err("needs a newer release of kvs".to_owned());
     };
-    let (header, rest) = postcard::take_from_bytes(body).map_err(damaged)?;
+    let (header, rest) = binary::take(body).map_err(damaged)?;
     let (extension, deflated) = match version {
         1 => (None, rest),
-        _ => postcard::take_from_bytes(rest).map(|(it, rest)| (Some(it), rest)).map_err(damaged)?,
+        _ => binary::take(rest).map(|(it, rest)| (Some(it), rest)).map_err(damaged)?,
     };
     Ok(Object { header, extension, checksum: *checksum, deflated: deflated.to_vec() })
 }
@@ -277,7 +278,7 @@ impl Segment {
             .take(BYTES_MAX)
             .read_to_end(&mut bytes)
             .map_err(damaged)?;
-        match postcard::take_from_bytes(&bytes).map_err(damaged)? {
+        match binary::take(&bytes).map_err(damaged)? {
             (runs, []) => Ok(runs),
             _ => Err(damaged("bytes are left over")),
         }
@@ -340,7 +341,7 @@ mod tests {
             hashing,
             offsets,
         };
-        let hashing = postcard::to_stdvec(&hashing).unwrap();
+        let hashing = binary::to_vec(&hashing).unwrap();
         let bytes = with_checksum(&[
             b"kvslog\x01\x02ab\x02\x03\x09",
             &[7; 32],

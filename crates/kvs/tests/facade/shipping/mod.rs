@@ -89,7 +89,7 @@ impl Storage for Objects {
     async fn create(&self, name: &str, bytes: Vec<u8>) -> io::Result<bool> {
         self.check_writable()?;
         if name.ends_with(".segment") {
-            let taken = self.capacity.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1));
+            let taken = self.capacity.try_update(SeqCst, SeqCst, |left| left.checked_sub(1));
             taken.or(Err(io::ErrorKind::StorageFull))?;
         }
         let mut objects = self.objects.lock();

@@ -1,5 +1,7 @@
 //! Salted hashes: their rules and their format.
 
+use kvs::internal::binary;
+
 use super::*;
 
 async fn set_user(users: &Users, kvs: &Kvs, name: &str, rules: &str) -> Result<(), ChangeError> {
@@ -61,7 +63,7 @@ fn the_format_of_salted_hashes_is_stable() {
     assert!((0..bytes.len()).all(|length| UserList::decode(&bytes[..length]).is_err()));
 
     // A user travels with its transactions without its salted hashes, and a list that has none is stored as version 1.
-    let forwarded = postcard::to_extend(&*list.users["a"], vec![1, 0, 1]).unwrap();
+    let forwarded = binary::append(&*list.users["a"], vec![1, 0, 1]).unwrap();
     set(&mut list, "a", "<pw").unwrap();
     assert_eq!(list.encode().unwrap(), forwarded);
 }
