@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openraft::ServerState;
-use openraft::error::{InitializeError, RaftError};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{InitializeError, RaftError};
 use tokio::time::timeout;
 
 use super::config::{Decision, Peer, Proposal, RaftId};
@@ -28,7 +29,7 @@ impl Consensus {
             Err(error) => return Err(ConsensusError::stopped(error).into()),
         }
         let mut metrics = self.raft.metrics();
-        let leads = metrics.wait_for(|metrics| metrics.state == ServerState::Leader);
+        let leads = metrics.wait_until(|metrics| metrics.state == ServerState::Leader);
         match timeout(self.config.election_max * 4, leads).await {
             Ok(Ok(_)) => {}
             _ => return Err(ConsensusError::stopped("the sole voter did not become leader").into()),
@@ -44,7 +45,7 @@ impl Consensus {
     /// Returns whether a bootstrap was started on this node but not finished.
     fn is_bootstrapping(&self) -> bool {
         let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         let mut voters = metrics.membership_config.voter_ids();
         let first = voters.next();
         self.published.layout().is_none()

@@ -1,16 +1,17 @@
 //! The type configuration and timing for `openraft`.
 
 use std::fmt;
-use std::io::Cursor;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::SnapshotPolicy;
+use openraft::{SnapshotPolicy, alias};
 use serde::{Deserialize, Serialize};
 
 use super::error::ConsensusError;
-use super::runtime::{RESPONSE_TIMEOUT, SeamRuntime};
+use super::machine::Machine;
+use super::network::RESPONSE_TIMEOUT;
+use super::runtime::SeamRuntime;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 
@@ -21,29 +22,29 @@ openraft::declare_raft_types!(
         R = Decision,
         NodeId = RaftId,
         Node = Peer,
-        Entry = openraft::Entry<Types>,
-        SnapshotData = Cursor<Vec<u8>>,
         AsyncRuntime = SeamRuntime,
 );
 
 /// One node's Raft instance.
-pub(crate) type Raft = openraft::Raft<Types>;
+pub(crate) type Raft = openraft::Raft<Types, Machine>;
 /// A log entry.
-pub(crate) type Entry = openraft::Entry<Types>;
+pub(crate) type Entry = alias::EntryOf<Types>;
 /// An entry's index and the leader that created it.
-pub(crate) type LogId = openraft::LogId<RaftId>;
+pub(crate) type LogId = alias::LogIdOf<Types>;
+/// A term and its leader.
+pub(crate) type LeaderId = alias::LeaderIdOf<Types>;
 /// A vote for a leader or candidate.
-pub(crate) type Vote = openraft::Vote<RaftId>;
+pub(crate) type Vote = alias::VoteOf<Types>;
 /// The voters and learners.
 pub(crate) type Membership = openraft::Membership<RaftId, Peer>;
 /// A membership and its log id.
-pub(crate) type StoredMembership = openraft::StoredMembership<RaftId, Peer>;
+pub(crate) type StoredMembership = alias::StoredMembershipOf<Types>;
 /// Snapshot metadata.
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<RaftId, Peer>;
-/// A snapshot.
-pub(crate) type Snapshot = openraft::Snapshot<Types>;
+pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<Types>;
+/// A snapshot, whose data is the encoded state.
+pub(crate) type Snapshot = alias::SnapshotOf<Types, Vec<u8>>;
 /// A disk failure or corrupt data.
-pub(crate) type StorageError = openraft::StorageError<RaftId>;
+pub(crate) type StorageError = std::io::Error;
 
 /// A [`NodeId`] with the `Default` that `openraft` requires: the nil UUID, which no node has.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -89,6 +90,12 @@ pub(crate) struct Proposal {
     pub(crate) next: Box<Layout>,
 }
 
+impl fmt::Display for Proposal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "layout {}", self.next.version())
+    }
+}
+
 /// The result of applying a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Decision {
@@ -106,7 +113,7 @@ pub struct ConsensusConfig {
     /// The leader's heartbeat interval. Use a tenth to a quarter of the election timeout.
     /// The default of 250 ms suits a single site.
     pub heartbeat: Duration,
-    /// The minimum election timeout. Each node picks a random timeout between this and `election_max`. Must exceed
+    /// The minimum election timeout. Each election has a random timeout between this and `election_max`. Must exceed
     /// `heartbeat`; default 1 s.
     pub election_min: Duration,
     /// The maximum election timeout. Must exceed `election_min`; default 2 s.
@@ -153,6 +160,8 @@ impl ConsensusConfig {
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries.max(1)),
             replication_lag_threshold: self.snapshot_entries.max(1).saturating_mul(2),
             max_in_snapshot_log_to_keep: self.snapshot_entries,
+            // A node may return with an old directory, or after its disk has lost writes.
+            allow_log_reversion: Some(true),
             ..openraft::Config::default()
         };
         let config = config.validate();

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use kvs_core::Outcome;
+use openraft::errors::Fatal;
 use thiserror::Error;
 
-use super::config::{RaftId, StorageError};
+use super::config::Types;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 
@@ -27,14 +28,8 @@ impl ConsensusError {
     }
 }
 
-impl From<StorageError> for ConsensusError {
-    fn from(error: StorageError) -> Self {
-        Self::stopped(error)
-    }
-}
-
-impl From<openraft::error::Fatal<RaftId>> for ConsensusError {
-    fn from(error: openraft::error::Fatal<RaftId>) -> Self {
+impl From<Fatal<Types>> for ConsensusError {
+    fn from(error: Fatal<Types>) -> Self {
         Self::stopped(error)
     }
 }

@@ -1,14 +1,13 @@
 //! Serving other nodes' requests.
 
-use std::io::Cursor;
-
-use openraft::error::{Fatal, RaftError};
+use openraft::errors::{Fatal, RaftError};
+use openraft::raft::VoteRequest;
 
 use super::Consensus;
-use super::config::{RaftId, Snapshot, Vote};
+use super::config::{RaftId, Snapshot, Types, Vote};
 use super::format;
 use super::machine::State;
-use super::wire::{Body, Refusal, Request, Response, SnapshotMessage, Update};
+use super::wire::{Appended, Body, Refusal, Request, Response, SnapshotMessage, Update};
 use crate::identity::NodeId;
 
 impl Consensus {
@@ -33,10 +32,13 @@ impl Consensus {
         Ok(match request.body {
             Body::Append(request) => {
                 check_sender(from, &request.vote)?;
-                Response::Append(self.raft.append_entries(request).await.map_err(raft_stopped)?)
+                let last = request.last_log_id();
+                let result = self.raft.append_entries(request).await.map_err(raft_stopped)?;
+                Response::Append(Appended::of(result, last))
             }
-            Body::Vote(request) => {
-                check_sender(from, &request.vote)?;
+            Body::Vote { vote, last_log_id } => {
+                check_sender(from, &vote)?;
+                let request = VoteRequest::new(vote, last_log_id);
                 Response::Vote(self.raft.vote(request).await.map_err(raft_stopped)?)
             }
             Body::Snapshot(message) => {
@@ -93,7 +95,7 @@ impl Consensus {
             let problem = "the snapshot does not match its metadata".to_owned();
             return Err(Refusal::Malformed(problem));
         }
-        let snapshot = Snapshot { meta, snapshot: Box::new(Cursor::new(message.data)) };
+        let snapshot = Snapshot { meta, snapshot: message.data };
         let installed = self.raft.install_full_snapshot(message.vote, snapshot).await;
         Ok(Response::Snapshot(installed.map_err(stopped)?.vote))
     }
@@ -108,10 +110,10 @@ fn check_sender(from: NodeId, vote: &Vote) -> Result<(), Refusal> {
     Err(Refusal::Malformed(format!("node {from} sent a vote of node {claimed}")))
 }
 
-fn stopped(error: Fatal<RaftId>) -> Refusal {
+fn stopped(error: Fatal<Types>) -> Refusal {
     Refusal::Stopped(error.to_string())
 }
 
-fn raft_stopped(error: RaftError<RaftId>) -> Refusal {
+fn raft_stopped(error: RaftError<Types>) -> Refusal {
     Refusal::Stopped(error.to_string())
 }

@@ -16,12 +16,12 @@ use std::ops::{Bound, RangeBounds};
 use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
 use kvs_core::{Order, RowKind};
-use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{LogState, OptionalSend, RaftLogReader};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::config::{Entry, LogId, RaftId, StorageError, Types, Vote};
+use super::config::{Entry, LogId, StorageError, Types, Vote};
 use super::disk::Disk;
 use super::format;
 
@@ -42,8 +42,6 @@ pub(crate) struct LogStore {
     disk: Disk,
 }
 
-type IoError = StorageIOError<RaftId>;
-
 impl LogStore {
     /// Opens the log on `disk`.
     pub(crate) fn new(disk: &Disk) -> Self {
@@ -52,7 +50,7 @@ impl LogStore {
 
     /// Returns the last saved vote.
     pub(crate) async fn vote(&self) -> Result<Option<Vote>, StorageError> {
-        Ok(read(self.disk.raw(), "vote", VOTE).await?)
+        read(self.disk.raw(), "vote", VOTE).await
     }
 
     /// Returns the last purged id and the last log id, which falls back to the purged one.
@@ -71,12 +69,10 @@ impl LogStore {
         let mut writes = WriteSet::default();
         for entry in entries {
             let value = format::encode("Raft log entry", &entry);
-            let value = value
-                .map_err(|error| IoError::write_log_entry(entry.log_id, AnyError::new(&error)))?;
+            let value = value.map_err(StorageError::other)?;
             writes.stored(&key(entry.log_id.index), Some(&value));
         }
-        let done = self.disk.write(writes).await;
-        Ok(done.map_err(|error| IoError::write_logs(AnyError::new(&error)))?)
+        self.disk.write(writes).await.map_err(StorageError::other)
     }
 
     /// Reads one page of the entries in `range`.
@@ -87,25 +83,24 @@ impl LogStore {
         rows: usize,
     ) -> Result<Vec<Entry>, StorageError> {
         let rows = self.disk.raw().scan(range, order, rows, PAGE_BYTES).await;
-        let rows = rows.map_err(|error| IoError::read_logs(AnyError::new(&error)))?;
+        let rows = rows.map_err(StorageError::other)?;
         let entry = |row: kvs_core::StoredRow| {
-            let entry: Entry = format::decode("Raft log entry", &row.value)
-                .map_err(|error| IoError::read_logs(AnyError::new(&error)))?;
+            let entry: Entry =
+                format::decode("Raft log entry", &row.value).map_err(StorageError::other)?;
             if row.key == key(entry.log_id.index) {
                 return Ok(entry);
             }
             let problem = format!("entry {} is stored under the wrong index", entry.log_id);
-            Err(StorageError::from(IoError::read_logs(AnyError::error(problem))))
+            Err(StorageError::other(problem))
         };
         rows.into_iter().map(entry).collect()
     }
 
     /// Deletes entries page by page from one end, so that a crash leaves no hole.
     async fn remove(&self, range: kvs_core::Range, order: Order) -> Result<(), StorageError> {
-        let failed = |error: kvs_core::DbaError| IoError::write_logs(AnyError::new(&error));
         loop {
             let rows = self.disk.raw().scan(range.clone(), order, PAGE_ROWS, PAGE_BYTES).await;
-            let rows = rows.map_err(failed)?;
+            let rows = rows.map_err(StorageError::other)?;
             if rows.is_empty() {
                 return Ok(());
             }
@@ -113,12 +108,16 @@ impl LogStore {
             for row in rows {
                 writes.stored(&row.key, None);
             }
-            self.disk.write(writes).await.map_err(failed)?;
+            self.disk.write(writes).await.map_err(StorageError::other)?;
         }
     }
 }
 
 impl RaftLogReader<Types> for LogStore {
+    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
+        self.vote().await
+    }
+
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: R,
@@ -167,18 +166,10 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        Ok(write(&self.disk, "vote", VOTE, vote).await?)
+        write(&self.disk, "vote", VOTE, vote).await
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        self.vote().await
-    }
-
-    async fn append<I>(
-        &mut self,
-        entries: I,
-        flushed: LogFlushed<Types>,
-    ) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<Types>) -> Result<(), StorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -186,12 +177,13 @@ impl RaftLogStorage<Types> for LogStore {
         // The layout rarely changes, so waiting for the disk inline is fine.
         let entries: Vec<_> = entries.into_iter().collect();
         self.add(entries).await?;
-        flushed.log_io_completed(Ok(()));
+        flushed.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, from: LogId) -> Result<(), StorageError> {
-        let range = (Bound::Included(key(from.index)), Bound::Included(key(u64::MAX)));
+    async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), StorageError> {
+        let start = last.map_or(Bound::Included(key(0)), |last| Bound::Excluded(key(last.index)));
+        let range = (start, Bound::Included(key(u64::MAX)));
         self.remove(range, Order::Descending).await
     }
 
@@ -224,11 +216,10 @@ pub(crate) async fn read<T: DeserializeOwned>(
     raw: &StoredRows,
     what: &'static str,
     name: &[u8],
-) -> Result<Option<T>, IoError> {
-    let value =
-        raw.get(meta_key(name)).await.map_err(|error| IoError::read(AnyError::new(&error)))?;
+) -> Result<Option<T>, StorageError> {
+    let value = raw.get(meta_key(name)).await.map_err(StorageError::other)?;
     let value = value.map(|value| format::decode(what, &value)).transpose();
-    value.map_err(|error| IoError::read(AnyError::new(&error)))
+    value.map_err(StorageError::other)
 }
 
 /// Writes a Raft metadata row.
@@ -237,10 +228,9 @@ pub(crate) async fn write<T: Serialize>(
     what: &'static str,
     name: &[u8],
     value: &T,
-) -> Result<(), IoError> {
-    let value =
-        format::encode(what, value).map_err(|error| IoError::write(AnyError::new(&error)))?;
+) -> Result<(), StorageError> {
+    let value = format::encode(what, value).map_err(StorageError::other)?;
     let mut writes = WriteSet::default();
     writes.stored(&meta_key(name), Some(&value));
-    disk.write(writes).await.map_err(|error| IoError::write(AnyError::new(&error)))
+    disk.write(writes).await.map_err(StorageError::other)
 }

@@ -8,17 +8,15 @@
 //! The layout is small and rarely changes, so the whole state is written and synced whenever entries are applied. A
 //! snapshot is simply the encoded state.
 
-use std::io::Cursor;
-
+use futures_util::{Stream, TryStreamExt};
 use kvs_core::Store;
 use kvs_core::store::StoredRows;
-use openraft::storage::RaftStateMachine;
-use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageIOError};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use serde::{Deserialize, Serialize};
 
 use super::config::{
-    Decision, Entry, LogId, Proposal, RaftId, Snapshot, SnapshotMeta, StorageError,
-    StoredMembership, Types,
+    Decision, Entry, LogId, Proposal, Snapshot, SnapshotMeta, StorageError, StoredMembership, Types,
 };
 use super::disk::Disk;
 use super::error::ConsensusError;
@@ -29,8 +27,6 @@ use crate::layout::Layout;
 
 const STATE: &[u8] = b"consensus/state";
 const NEWEST: &[u8] = b"consensus/newest";
-
-type IoError = StorageIOError<RaftId>;
 
 /// The state after the entries applied so far.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -44,7 +40,7 @@ impl State {
     /// Loads the stored state, or an empty one if there is none.
     pub(crate) async fn load(raw: &StoredRows) -> Result<Self, StorageError> {
         let state = log::read(raw, "layout state", STATE).await;
-        Ok(state.map(Option::unwrap_or_default)?)
+        state.map(Option::unwrap_or_default)
     }
 
     /// Decodes a snapshot.
@@ -83,14 +79,10 @@ impl State {
     }
 
     fn snapshot(&self) -> Result<Snapshot, StorageError> {
-        let failed = |error: FormatError| IoError::read_snapshot(None, AnyError::new(&error));
-        let bytes = format::encode("layout snapshot", self).map_err(failed)?;
-        let meta = SnapshotMeta {
-            last_log_id: self.applied,
-            last_membership: self.membership.clone(),
-            snapshot_id: self.applied.map(|applied| applied.to_string()).unwrap_or_default(),
-        };
-        Ok(Snapshot { meta, snapshot: Box::new(Cursor::new(bytes)) })
+        let bytes = format::encode("layout snapshot", self).map_err(StorageError::other)?;
+        let meta =
+            SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
+        Ok(Snapshot { meta, snapshot: bytes })
     }
 }
 
@@ -100,17 +92,17 @@ impl State {
 /// The store failed or is corrupt.
 pub async fn held_layout(store: &Store) -> Result<Option<Layout>, ConsensusError> {
     let raw = store.raw();
-    let (held, newest) = (State::load(&raw).await?.layout, newest(&raw).await?);
-    Ok(newer(held, newest))
+    let held = State::load(&raw).await.map_err(ConsensusError::stopped)?.layout;
+    Ok(newer(held, newest(&raw).await.map_err(ConsensusError::stopped)?))
 }
 
 /// Stores a layout that was fetched from another node.
 pub(crate) async fn keep_newest(disk: &Disk, layout: &Layout) -> Result<(), StorageError> {
-    Ok(log::write(disk, "newest layout", NEWEST, layout).await?)
+    log::write(disk, "newest layout", NEWEST, layout).await
 }
 
 pub(super) async fn newest(raw: &StoredRows) -> Result<Option<Layout>, StorageError> {
-    Ok(log::read(raw, "newest layout", NEWEST).await?)
+    log::read(raw, "newest layout", NEWEST).await
 }
 
 /// Returns the newer of two layouts of one cluster.
@@ -157,38 +149,38 @@ impl Machine {
 }
 
 impl RaftStateMachine<Types> for Machine {
+    type SnapshotData = Vec<u8>;
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
         Ok((self.state.applied, self.state.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Decision>, StorageError>
+    async fn apply<S>(&mut self, mut entries: S) -> Result<(), StorageError>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = Result<EntryResponder<Types>, StorageError>> + Unpin + OptionalSend,
     {
-        let mut state = self.state.clone();
-        let decisions = entries.into_iter().map(|entry| state.apply(entry)).collect();
+        let (mut state, mut replies) = (self.state.clone(), Vec::new());
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let decision = state.apply(entry);
+            replies.extend(responder.map(|responder| (responder, decision)));
+        }
+        // A proposer must find its layout stored and published.
         self.keep(state).await?;
-        Ok(decisions)
+        replies.into_iter().for_each(|(responder, decision)| responder.send(decision));
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
         Builder(self.state.clone())
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
-        Ok(Box::default())
-    }
-
     async fn install_snapshot(
         &mut self,
         _meta: &SnapshotMeta,
-        snapshot: Box<Cursor<Vec<u8>>>,
+        snapshot: Vec<u8>,
     ) -> Result<(), StorageError> {
-        let failed = |error: FormatError| IoError::read_snapshot(None, AnyError::new(&error));
-        let state = State::decode(snapshot.get_ref()).map_err(failed)?;
+        let state = State::decode(&snapshot).map_err(StorageError::other)?;
         self.keep(state).await
     }
 
@@ -201,6 +193,8 @@ impl RaftStateMachine<Types> for Machine {
 pub(crate) struct Builder(State);
 
 impl RaftSnapshotBuilder<Types> for Builder {
+    type SnapshotData = Vec<u8>;
+
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         self.0.snapshot()
     }

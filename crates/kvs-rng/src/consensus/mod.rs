@@ -32,9 +32,7 @@ mod error;
 mod format;
 mod handle;
 mod join;
-#[expect(clippy::result_large_err, reason = "openraft defines the error type")]
 mod log;
-#[expect(clippy::result_large_err, reason = "openraft defines the error type")]
 mod machine;
 mod network;
 mod policy;
@@ -56,6 +54,8 @@ use std::time::Duration;
 use kvs_core::Store;
 use kvs_core::env::{Background, Env};
 use kvs_macros::SendSync;
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
@@ -145,11 +145,13 @@ impl Consensus {
         let raft_config = config.raft()?;
         let published = Published::default();
         let closing = CloseOnDrop(disk.clone());
-        let machine = Machine::open(&disk, published.clone()).await?;
+        let machine =
+            Machine::open(&disk, published.clone()).await.map_err(ConsensusError::stopped)?;
         let caller = Caller::new(link, published.clone());
         let log = LogStore::new(&disk);
         SeamRuntime::draw_from(env.random.clone());
-        let raft = Raft::new(RaftId(id), raft_config, caller.clone(), log, machine).await?;
+        let raft = Raft::new(RaftId(id), raft_config, caller.clone(), log, machine).await;
+        let raft = raft.map_err(ConsensusError::stopped)?;
         // After this call, the metrics reflect the state on disk.
         raft.with_raft_state(|_| ()).await?;
         let proposer =
@@ -276,14 +278,14 @@ impl Consensus {
     /// Returns this node's view of the Raft group.
     pub fn status(&self) -> ConsensusStatus {
         let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
         ConsensusStatus {
             leader: metrics.current_leader.map(|leader| leader.0),
             voters: membership.voter_ids().map(|id| id.0).collect(),
-            learners: membership.learner_ids().map(|id| id.0).collect(),
+            learners: membership.non_write_voter_ids().map(|id| id.0).collect(),
             term: metrics.current_term,
-            majority_heard: metrics.millis_since_quorum_ack.map(Duration::from_millis),
+            majority_heard: metrics.last_quorum_acked.map(|it| it.elapsed()),
             stopped: metrics.running_state.as_ref().err().map(ToString::to_string),
         }
     }

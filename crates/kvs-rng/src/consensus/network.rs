@@ -6,16 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use openraft::error::{
-    Fatal, InstallSnapshotError, RPCError, RaftError, ReplicationClosed, StreamingError,
-    Unreachable,
-};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    SnapshotResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft::{AnyError, OptionalSend, RaftNetwork, RaftNetworkFactory};
+use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::time::Instant;
@@ -23,13 +19,15 @@ use tokio::time::Instant;
 use super::config::{Peer, RaftId, Snapshot, Types, Vote};
 use super::format::{self, FormatError};
 use super::published::Published;
-use super::runtime::RESPONSE_TIMEOUT;
 use super::wire::{Body, Refusal, Request, Response, SnapshotMessage};
 use crate::identity::NodeId;
 use crate::layout::Layout;
 
 /// The maximum size of a request or response, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
+/// How long Raft waits for the response to a request. Each entry holds a whole layout, which a node may be slow to store. A dead node
+/// needs no short timeout: the transport closes its connection, and elections have their own timer.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delays between attempts to reach an unreachable node. The last one repeats.
 const BACKOFF_MS: [u64; 4] = [100, 200, 500, 1000];
 
@@ -189,56 +187,48 @@ impl PeerLink {
 }
 
 /// Converts an error so that `openraft` backs off before retrying.
-fn unreachable(error: &CallError) -> Unreachable {
-    Unreachable::new(&AnyError::error(error))
+fn unreachable(error: &CallError) -> Unreachable<Types> {
+    Unreachable::new(error)
 }
 
-type RaftResult<T, E = openraft::error::Infallible> =
-    Result<T, RPCError<RaftId, Peer, RaftError<RaftId, E>>>;
+impl RaftNetworkV2<Types> for PeerLink {
+    type SnapshotData = Vec<u8>;
 
-impl RaftNetwork<Types> for PeerLink {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> RaftResult<AppendEntriesResponse<RaftId>> {
-        match self.call(Body::Append(request)).await {
-            Ok(Response::Append(answer)) => Ok(answer),
-            Ok(_) => Err(unreachable(&CallError::Mismatch).into()),
-            Err(error) => Err(unreachable(&error).into()),
-        }
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let (previous, last) = (request.prev_log_id, request.last_log_id());
+        let result = match self.call(Body::Append(request)).await {
+            Ok(Response::Append(appended)) => appended.into_result(previous, last),
+            Ok(_) => None,
+            Err(error) => return Err(unreachable(&error).into()),
+        };
+        result.ok_or_else(|| unreachable(&CallError::Mismatch).into())
     }
 
     async fn vote(
         &mut self,
-        request: VoteRequest<RaftId>,
+        VoteRequest { vote, last_log_id, .. }: VoteRequest<Types>,
         _option: RPCOption,
-    ) -> RaftResult<VoteResponse<RaftId>> {
-        match self.call(Body::Vote(request)).await {
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        match self.call(Body::Vote { vote, last_log_id }).await {
             Ok(Response::Vote(answer)) => Ok(answer),
             Ok(_) => Err(unreachable(&CallError::Mismatch).into()),
             Err(error) => Err(unreachable(&error).into()),
         }
     }
 
-    /// Chunked snapshots are unsupported, because a snapshot fits in one message.
-    async fn install_snapshot(
-        &mut self,
-        _request: InstallSnapshotRequest<Types>,
-        _option: RPCOption,
-    ) -> RaftResult<InstallSnapshotResponse<RaftId>, InstallSnapshotError> {
-        Err(unreachable(&CallError::Mismatch).into())
-    }
-
+    /// A snapshot fits in one message.
     async fn full_snapshot(
         &mut self,
         vote: Vote,
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
-    ) -> Result<SnapshotResponse<RaftId>, StreamingError<Types, Fatal<RaftId>>> {
-        let message =
-            SnapshotMessage { vote, meta: snapshot.meta, data: snapshot.snapshot.into_inner() };
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let message = SnapshotMessage { vote, meta: snapshot.meta, data: snapshot.snapshot };
         let call = self.call(Body::Snapshot(Box::new(message)));
         let answer = tokio::select! {
             biased;
@@ -252,9 +242,9 @@ impl RaftNetwork<Types> for PeerLink {
         }
     }
 
-    fn backoff(&self) -> Backoff {
+    fn backoff(&self) -> Option<Backoff> {
         let pauses = BACKOFF_MS.into_iter().map(Duration::from_millis);
         let last = Duration::from_millis(BACKOFF_MS.last().copied().unwrap_or_default());
-        Backoff::new(pauses.chain(std::iter::repeat(last)))
+        Some(Backoff::new(pauses.chain(std::iter::repeat(last))))
     }
 }

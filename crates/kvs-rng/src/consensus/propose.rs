@@ -11,7 +11,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use openraft::error::{CheckIsLeaderError, RaftError};
+use openraft::ReadPolicy;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -189,7 +191,7 @@ impl Proposer {
         let Ok(_permit) = self.permits.try_acquire() else { return Proposed::Busy };
         let (leader, address) = {
             let metrics = self.raft.metrics();
-            let metrics = metrics.borrow();
+            let metrics = metrics.borrow_watched();
             let Some(leader) = metrics.current_leader else { return Proposed::NoLeader };
             let peer = metrics.membership_config.membership().get_node(&leader);
             (leader.0, peer.map(|peer| peer.address))
@@ -243,12 +245,12 @@ impl Proposer {
     async fn decide(&self, update: Update<'_>, submitted: &AtomicBool) -> Proposed {
         let _guard = self.lock.lock().await;
         loop {
-            match self.raft.ensure_linearizable().await {
+            match self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
                 Ok(_) => {}
-                Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(_))) => {
+                Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_))) => {
                     return Proposed::NoLeader;
                 }
-                Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_))) => {
+                Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
                     sleep(PAUSE).await;
                     continue;
                 }
@@ -296,8 +298,11 @@ impl Proposer {
                 }
                 // Definitely not applied, so retry on the newer layout.
                 Ok(_) => submitted.store(false, Ordering::SeqCst),
-                // This error can occur before the append, but also after a truncation, when another node's log may
-                // still have the entry.
+                // The entry was never appended.
+                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
+                    return Proposed::NoLeader;
+                }
+                // After a truncation, another node's log may still have the entry.
                 Err(error) => return Proposed::Unknown(error.to_string()),
             }
         }

@@ -3,15 +3,18 @@
 //! Without a majority, Raft rightly commits nothing: the other voters might be alive behind a partition and still
 //! making progress. Only an operator can know that they are gone, and can then call [`force_voters`].
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use kvs_core::Store;
+use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
-use openraft::{EntryPayload, LeaderId};
+use openraft::vote::RaftLeaderId;
 use thiserror::Error;
 
-use super::config::{Entry, LogId, Membership, Peer, Proposal, RaftId, StorageError, Vote};
+use super::config::{
+    Entry, LeaderId, LogId, Membership, Peer, Proposal, RaftId, StorageError, Vote,
+};
 use super::disk::Disk;
 use super::log::LogStore;
 use super::machine::{State, newer, newest};
@@ -86,16 +89,15 @@ pub async fn force_voters(
         log.purge(applied).await?;
         last = Some(applied);
     }
-    let vote = log.vote().await?.unwrap_or_default();
-    let term = vote.leader_id().term.max(last.map_or(0, |last| last.leader_id.term));
+    let voted_term = log.vote().await?.map_or(0, |vote| vote.leader_id().term);
+    let term = voted_term.max(last.map_or(0, |last| last.leader_id.term));
     let epoch =
         (term / EPOCH_TERMS).checked_add(1).and_then(|epoch| epoch.checked_mul(EPOCH_TERMS));
     let term = epoch.ok_or(RecoverError::Epochs)?;
 
     let me = RaftId(node);
-    let voters = BTreeSet::from([me]);
-    let nodes = std::collections::BTreeMap::from([(me, Peer { address })]);
-    let mut payloads = vec![EntryPayload::Membership(Membership::new(vec![voters], nodes))];
+    let voters = BTreeMap::from([(me, Peer { address })]);
+    let mut payloads = vec![EntryPayload::Membership(Membership::from(voters))];
     if layout.version() > agreed.version() {
         let (base, next) = (Some(agreed.version()), Box::new(layout.clone()));
         payloads.push(EntryPayload::Normal(Proposal { base, next }));

@@ -1,38 +1,31 @@
 //! The `openraft` runtime, built on the seams that simulation replaces.
 
 use std::cell::RefCell;
-use std::fmt;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::env::{self, Random, SystemRandom};
-use openraft::async_runtime::AsyncOneshotSendExt;
-use openraft::{AsyncRuntime, OptionalSend, TokioInstant};
-use rand_core::{Error, RngCore};
-use tokio::sync::oneshot;
-
-/// How long Raft waits for the response to a request.
-///
-/// `openraft` would wait for only one heartbeat interval, and then send the same entries again. Each entry holds a whole layout, so
-/// a node that is slow to store them would never catch up. A dead node needs no short timeout: the transport closes its connection,
-/// and elections have their own timer.
-pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+use openraft::{AsyncRuntime, OptionalSend};
+use openraft_rt_tokio::{
+    TokioInstant, TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime, TokioWatch,
+};
+use rand::TryRng;
 
 /// Tokio, with tasks and random numbers from `kvs_core::env`. Timers are tokio's own, which a
 /// simulation pauses.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct SeamRuntime;
+#[derive(Debug)]
+pub(crate) struct SeamRuntime(TokioRuntime);
 
 thread_local! {
     static RANDOM: RefCell<Option<Arc<dyn Random>>> = const { RefCell::new(None) };
 }
 
 impl SeamRuntime {
-    /// Sets the random source for the next Raft instance that starts on this thread.
+    /// Sets the random source for the election timeouts that are drawn on this thread.
     ///
-    /// `openraft` gets random numbers from a function without arguments. It calls it once, for the election timeout,
-    /// before its startup future first yields. Calling this right before polling that future therefore gives each node
-    /// its own source.
+    /// `openraft` gets random numbers from a function without arguments. A simulation has one thread, so its nodes share the seeded
+    /// source of the last one that started.
     pub(crate) fn draw_from(random: Arc<dyn Random>) {
         RANDOM.set(Some(random));
     }
@@ -46,9 +39,10 @@ impl AsyncRuntime for SeamRuntime {
     type TimeoutError = tokio::time::error::Elapsed;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
     type ThreadLocalRng = SeamRng;
-    type OneshotSender<T: OptionalSend> = SeamSender<T>;
-    type OneshotReceiver<T: OptionalSend> = oneshot::Receiver<T>;
-    type OneshotReceiverError = oneshot::error::RecvError;
+    type Mpsc = TokioMpsc;
+    type Watch = TokioWatch;
+    type Oneshot = TokioOneshot;
+    type Mutex<T: OptionalSend + 'static> = TokioMutex<T>;
 
     fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
     where
@@ -63,22 +57,21 @@ impl AsyncRuntime for SeamRuntime {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        tokio::time::sleep_until(deadline)
+        TokioRuntime::sleep_until(deadline)
     }
 
-    /// `openraft` has no separate setting for the timeouts of its requests, so this lengthens them.
     fn timeout<R, F: Future<Output = R> + OptionalSend>(
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        tokio::time::timeout(duration.max(RESPONSE_TIMEOUT), future)
+        tokio::time::timeout(duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
         deadline: Self::Instant,
         future: F,
     ) -> Self::Timeout<R, F> {
-        tokio::time::timeout_at(deadline, future)
+        TokioRuntime::timeout_at(deadline, future)
     }
 
     fn is_panic(error: &Self::JoinError) -> bool {
@@ -91,53 +84,40 @@ impl AsyncRuntime for SeamRuntime {
         )
     }
 
-    fn oneshot<T: OptionalSend>() -> (Self::OneshotSender<T>, Self::OneshotReceiver<T>) {
-        let (sender, receiver) = oneshot::channel();
-        (SeamSender(sender), receiver)
+    fn new(threads: usize) -> Self {
+        Self(TokioRuntime::new(threads))
+    }
+
+    fn block_on<F: Future<Output = T>, T>(&mut self, future: F) -> T {
+        self.0.block_on(future)
     }
 }
 
 /// Adapts a `kvs_core` random source for `openraft`.
 pub(crate) struct SeamRng(Arc<dyn Random>);
 
-impl RngCore for SeamRng {
+impl TryRng for SeamRng {
+    type Error = Infallible;
+
     #[expect(clippy::cast_possible_truncation, reason = "any 32 of the random bits will do")]
-    fn next_u32(&mut self) -> u32 {
-        self.0.next_u64() as u32
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        Ok(self.0.next_u64() as u32)
     }
 
-    fn next_u64(&mut self) -> u64 {
-        self.0.next_u64()
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        Ok(self.0.next_u64())
     }
 
-    fn fill_bytes(&mut self, bytes: &mut [u8]) {
-        self.0.fill(bytes);
-    }
-
-    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Error> {
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
         self.0.fill(bytes);
         Ok(())
-    }
-}
-
-/// The sending half of a oneshot channel.
-pub(crate) struct SeamSender<T>(oneshot::Sender<T>);
-
-impl<T: OptionalSend> AsyncOneshotSendExt<T> for SeamSender<T> {
-    fn send(self, value: T) -> Result<(), T> {
-        self.0.send(value)
-    }
-}
-
-impl<T> fmt::Debug for SeamSender<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SeamSender")
     }
 }
 
 #[cfg(test)]
 mod tests {
     use kvs_core::env::SeededRandom;
+    use rand::Rng;
 
     use super::*;
 

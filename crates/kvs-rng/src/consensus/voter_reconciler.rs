@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use openraft::async_runtime::WatchReceiver;
 use openraft::{ChangeMembers, RaftMetrics, ServerState};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::config::{ConsensusConfig, Peer, Raft, RaftId};
+use super::config::{ConsensusConfig, Peer, Raft, RaftId, Types};
 use super::demotion::Demotions;
 use super::network::Caller;
 use super::policy::{Step, View, next_step};
@@ -67,7 +68,7 @@ impl VoterReconciler {
         let (mut leading_since, mut up_since) = (None, BTreeMap::new());
         let mut stalls = Stalls::default();
         loop {
-            if metrics.has_changed().is_err() {
+            if metrics.borrow_watched().running_state.is_err() {
                 return;
             }
             let leads = metrics.borrow_and_update().state == ServerState::Leader;
@@ -81,8 +82,8 @@ impl VoterReconciler {
                 continue;
             }
             let since = *leading_since.get_or_insert_with(Instant::now);
-            self.warn_of_stalls(&metrics.borrow().clone(), &mut stalls);
-            let step = self.step(&metrics.borrow().clone(), since, &mut up_since);
+            self.warn_of_stalls(&metrics.borrow_watched().clone(), &mut stalls);
+            let step = self.step(&metrics.borrow_watched().clone(), since, &mut up_since);
             let Some(step) = step else {
                 pause = self.config.heartbeat;
                 tokio::select! {
@@ -109,7 +110,7 @@ impl VoterReconciler {
     }
 
     /// Logs the members that don't receive the log. `openraft`'s own messages are too many to show.
-    fn warn_of_stalls(&self, metrics: &RaftMetrics<RaftId, Peer>, stalls: &mut Stalls) {
+    fn warn_of_stalls(&self, metrics: &RaftMetrics<Types>, stalls: &mut Stalls) {
         let Some(layout) = self.published.layout() else { return };
         let matched = metrics.replication.iter().flatten();
         let matched = matched.map(|(id, matched)| (id.0, matched.map(|it| it.index)));
@@ -124,7 +125,7 @@ impl VoterReconciler {
     /// Returns the leader's next step, and records which members are responsive. `since` is the start of its leadership.
     fn step(
         &self,
-        metrics: &RaftMetrics<RaftId, Peer>,
+        metrics: &RaftMetrics<Types>,
         since: Instant,
         up_since: &mut BTreeMap<NodeId, Instant>,
     ) -> Option<Step> {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteResponse};
 use serde::{Deserialize, Serialize};
 
-use super::config::{RaftId, SnapshotMeta, Types, Vote};
+use super::config::{LogId, SnapshotMeta, Types, Vote};
 use crate::identity::ClusterId;
 use crate::layout::{Change, Layout, Level, Shipping, StateChange};
 
@@ -21,8 +21,8 @@ pub(crate) struct Request {
 pub(crate) enum Body {
     /// Log entries, or a heartbeat if there are none.
     Append(AppendEntriesRequest<Types>),
-    /// A candidate asks for a vote.
-    Vote(VoteRequest<RaftId>),
+    /// A candidate asks for a vote. The request of `openraft` has a further field, which older releases can't decode.
+    Vote { vote: Vote, last_log_id: Option<LogId> },
     /// The full state, for a node that lags behind the start of the log.
     Snapshot(Box<SnapshotMessage>),
     /// A change to propose.
@@ -106,9 +106,9 @@ impl<T: Clone> ProposeMessage<T> {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Response {
     /// To [`Body::Append`].
-    Append(AppendEntriesResponse<RaftId>),
+    Append(Appended),
     /// To [`Body::Vote`].
-    Vote(VoteResponse<RaftId>),
+    Vote(VoteResponse<Types>),
     /// To [`Body::Snapshot`]: the highest vote the receiver knows.
     Snapshot(Vote),
     /// To [`Body::Propose`], [`Body::Upgrade`], [`Body::Shipping`] and [`Body::States`].
@@ -117,6 +117,45 @@ pub(crate) enum Response {
     Layout(Option<Box<Layout>>),
     /// The request was rejected without being executed.
     Refused(Refusal),
+}
+
+/// The outcome of [`Body::Append`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Appended {
+    /// The node has all entries.
+    All,
+    /// It has them only up to this one.
+    UpTo(Option<LogId>),
+    /// It lacks the entry before them.
+    Conflict,
+    /// It knows a higher vote than the sender's.
+    HigherVote(Vote),
+}
+
+impl Appended {
+    /// Converts the `result` of a request that ends at the entry `last`.
+    pub(crate) fn of(result: AppendResult<Types>, last: Option<LogId>) -> Self {
+        match result {
+            Ok(accepted) if accepted == last => Self::All,
+            Ok(accepted) => Self::UpTo(accepted),
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+
+    /// Returns the result of a request with the entries after `previous` and up to `last`, or `None` if this can't be its outcome.
+    pub(crate) fn into_result(
+        self,
+        previous: Option<LogId>,
+        last: Option<LogId>,
+    ) -> Option<AppendResult<Types>> {
+        Some(match self {
+            Self::All => Ok(last),
+            Self::UpTo(accepted) => Ok(accepted),
+            Self::Conflict => Err(AppendError::Conflict { log_id: previous?, hint: None }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })
+    }
 }
 
 /// The outcome of a proposed change.

@@ -1,10 +1,10 @@
 //! Malformed and unauthorized requests.
 
-use openraft::raft::{AppendEntriesRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use proptest::prelude::*;
 
 use super::super::config::{SnapshotMeta, Types, Vote};
-use super::super::wire::{Refusal, Request, SnapshotMessage};
+use super::super::wire::{Appended, Refusal, Request, SnapshotMessage};
 use super::*;
 
 async fn answer(node: &Consensus, from: u8, request: &[u8]) -> Response {
@@ -51,7 +51,7 @@ async fn votes_of_other_nodes_are_rejected() {
     let snapshot = SnapshotMessage { vote: vote(2), meta: SnapshotMeta::default(), data: vec![1] };
     let bodies = [
         append(2),
-        Body::Vote(VoteRequest::new(vote(2), None)),
+        Body::Vote { vote: vote(2), last_log_id: None },
         Body::Snapshot(Box::new(snapshot)),
     ];
     for body in bodies {
@@ -86,6 +86,32 @@ async fn a_corrupt_snapshot_is_rejected() {
     node.propose(&quorum(2, 2, 1), LONG).await.unwrap();
 }
 
+/// All releases exchange these bytes, whichever version of `openraft` they have.
+#[test]
+fn the_messages_keep_their_format() {
+    fn bytes(value: &impl serde::Serialize) -> Vec<u8> {
+        format::encode("value", value).unwrap()
+    }
+    let vote = Vote::new(3, RaftId(id(7)));
+    let voted = [&[3, 16][..], &[7; 16], &[0]].concat();
+    let with_vote = |before: &[u8], after: &[u8]| [before, &voted, after].concat();
+    let (prev_log_id, entries, leader_commit) = (None, Vec::new(), None);
+    let append = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+    assert_eq!(bytes(&Body::Append(append)), with_vote(&[1, 0], &[0, 0, 0]));
+    assert_eq!(bytes(&Body::Vote { vote, last_log_id: None }), with_vote(&[1, 1], &[0]));
+    let snapshot = SnapshotMessage { vote, meta: SnapshotMeta::default(), data: vec![9] };
+    let snapshot = Body::Snapshot(Box::new(snapshot));
+    assert_eq!(bytes(&snapshot), with_vote(&[1, 2], &[0, 0, 0, 0, 0, 1, 9]));
+
+    let granted = Response::Vote(VoteResponse::new(vote, None, true));
+    assert_eq!(bytes(&granted), with_vote(&[1, 1], &[1, 0]));
+    let appended = |outcome| bytes(&Response::Append(outcome));
+    assert_eq!(appended(Appended::All), [1, 0, 0]);
+    assert_eq!(appended(Appended::UpTo(None)), [1, 0, 1, 0]);
+    assert_eq!(appended(Appended::Conflict), [1, 0, 2]);
+    assert_eq!(appended(Appended::HigherVote(vote)), with_vote(&[1, 0, 3], &[]));
+}
+
 #[test]
 fn garbage_is_answered() {
     let runtime = tokio::runtime::Builder::new_current_thread();
@@ -97,7 +123,7 @@ fn garbage_is_answered() {
         deadline_ms: 1000,
         pass_on: true,
     };
-    let good = [append(2), Body::Propose(propose), Body::Vote(VoteRequest::new(vote(2), None))];
+    let good = [append(2), Body::Propose(propose), Body::Vote { vote: vote(2), last_log_id: None }];
     let good = good.map(|body| request(1, body));
     let bytes = prop_oneof![
         prop::collection::vec(any::<u8>(), 0..200),

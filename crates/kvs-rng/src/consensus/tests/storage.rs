@@ -1,10 +1,11 @@
 //! Storage of the log, the vote and the state.
 
 use openraft::storage::RaftLogStorage;
-use openraft::testing::{StoreBuilder, Suite};
-use openraft::{EntryPayload, LeaderId, RaftLogReader};
+use openraft::testing::log::{StoreBuilder, Suite};
+use openraft::vote::RaftLeaderId;
+use openraft::{EntryPayload, RaftLogReader, StorageError};
 
-use super::super::config::{Entry, LogId, Membership, StorageError, StoredMembership, Types, Vote};
+use super::super::config::{Entry, LeaderId, LogId, Membership, StoredMembership, Types, Vote};
 use super::super::machine::State;
 use super::*;
 
@@ -17,60 +18,17 @@ impl From<u64> for RaftId {
 struct InMemory;
 
 impl StoreBuilder<Types, LogStore, Machine> for InMemory {
-    async fn build(&self) -> Result<((), LogStore, Machine), StorageError> {
+    async fn build(&self) -> Result<((), LogStore, Machine), StorageError<Types>> {
         let store = Store::memory();
-        let machine = Machine::open(&Disk::new(&store), Published::default()).await?;
+        let machine = Machine::open(&Disk::new(&store), Published::default()).await.unwrap();
         Ok(((), LogStore::new(&Disk::new(&store)), machine))
     }
 }
 
-/// Runs the storage suite of `openraft`, each test on a new store. Time is paused because some tests sleep.
+/// Time is paused because some tests sleep.
 #[tokio::test(start_paused = true)]
 async fn the_suite_of_openraft_passes() {
-    type Tests = Suite<Types, LogStore, Machine, InMemory, ()>;
-    macro_rules! pass {
-        ($($test:ident)*) => {$(
-            let ((), log, machine) = InMemory.build().await.unwrap();
-            Tests::$test(log, machine).await.unwrap();
-        )*};
-    }
-    pass!(
-        last_membership_in_log_initial
-        last_membership_in_log
-        last_membership_in_log_multi_step
-        get_membership_initial
-        get_membership_from_log_and_empty_sm
-        get_membership_from_empty_log_and_sm
-        get_membership_from_log_le_sm_last_applied
-        get_membership_from_log_gt_sm_last_applied_1
-        get_membership_from_log_gt_sm_last_applied_2
-        get_initial_state_without_init
-        get_initial_state_membership_from_log_and_sm
-        get_initial_state_with_state
-        get_initial_state_last_log_gt_sm
-        get_initial_state_last_log_lt_sm
-        get_initial_state_log_ids
-        get_initial_state_re_apply_committed
-        save_vote
-        get_log_entries
-        limited_get_log_entries
-        try_get_log_entry
-        initial_logs
-        get_log_state
-        get_log_id
-        last_id_in_log
-        last_applied_state
-        purge_logs_upto_0
-        purge_logs_upto_5
-        purge_logs_upto_20
-        delete_logs_since_11
-        delete_logs_since_0
-        append_to_log
-        snapshot_meta
-        apply_single
-        apply_multiple
-    );
-    Tests::transfer_snapshot(&InMemory).await.unwrap();
+    Suite::test_all(InMemory).await.unwrap();
 }
 
 fn log_id(term: u64, index: u64) -> LogId {
@@ -89,7 +47,7 @@ async fn state_survives_reopening() {
     // More than one page.
     log.add(entries(0..1000)).await.unwrap();
     log.save_vote(&Vote::new(3, RaftId::from(2))).await.unwrap();
-    log.truncate(log_id(1, 900)).await.unwrap();
+    log.truncate_after(Some(log_id(1, 899))).await.unwrap();
     log.purge(log_id(1, 299)).await.unwrap();
 
     let mut log = LogStore::new(&Disk::new(&store));
@@ -132,7 +90,7 @@ fn the_format_stays() {
     }
     let node = RaftId(id(0xaa));
     let nodes = BTreeMap::from([(node, Peer { address: address(7) })]);
-    let membership = Membership::new(vec![BTreeSet::from([node])], nodes);
+    let membership = Membership::new(vec![BTreeSet::from([node])], nodes).unwrap();
     let log_id = LogId { leader_id: LeaderId::new(300, node), index: 5 };
     let entry = |payload| Entry { log_id, payload };
     let state = State {
