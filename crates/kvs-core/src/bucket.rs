@@ -202,7 +202,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::codec::binary;
+    use crate::binary;
 
     /// Data placement depends on these values, so they must never change.
     #[test]

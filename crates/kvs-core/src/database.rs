@@ -134,7 +134,7 @@ fn out_of_range(found: impl fmt::Debug) -> DbaError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::binary;
+    use crate::binary;
 
     #[test]
     fn the_prefix_is_pinned_and_reversible() {

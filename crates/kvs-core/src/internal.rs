@@ -22,7 +22,7 @@ pub const DATABASE_ACCESS: &str = "database access";
 
 /// The encoding of stored values and messages.
 pub mod binary {
-    pub use crate::codec::binary::*;
+    pub use crate::binary::*;
 }
 
 /// The events of all keys, for notifications and client-side caches.

@@ -58,6 +58,7 @@ pub mod stream;
 pub mod testing;
 
 mod batch;
+mod binary;
 mod command_id;
 mod data_dir;
 mod database;

@@ -15,8 +15,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::binary;
 use crate::codec::Bytes;
-use crate::codec::binary;
 use crate::error::{DbaError, Result};
 use crate::limits::at_most;
 

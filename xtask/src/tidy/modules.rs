@@ -306,6 +306,7 @@ pub(super) const REDIS: &[Layer] = &[
 /// The modules of `kvs-core`, in the same order.
 pub(super) const CORE: &[Layer] = &[
     module("batch", "atomic batches of puts and deletes", &[]),
+    module("binary", "postcard, with readable errors", &[]),
     module("simulated", "the lower limit and the switches that the simulation sets", &[]),
     module("limits", "size limits of keys, values, batches and pages", &["batch", "simulated"]),
     module("memory", "the memory budget of the process, and its pools", &[]),
@@ -318,8 +319,8 @@ pub(super) const CORE: &[Layer] = &[
     module("page_stream", "turns pages into a stream of rows", &["error", "scan", "page"]),
     module("heads", "the first row of each partition, for listing entities", &["page"]),
     module("env", "injectable clock, randomness, tasks and network", &[]),
-    module("codec", "value encodings, schema versions and shapes", &["limits", "error"]),
-    module("session", "session tokens", &["limits", "error", "codec"]),
+    module("codec", "value encodings, schema versions and shapes", &["binary", "limits", "error"]),
+    module("session", "session tokens", &["binary", "limits", "error", "codec"]),
     module("command_id", "the ids that make retries safe", &["error", "env"]),
     module("idempotency_key", "the same, chosen by the caller", &["limits", "error", "codec"]),
     module("shards", "state split by name or number, with one mutex per shard", &[]),
@@ -373,21 +374,22 @@ pub(super) const CORE: &[Layer] = &[
     module(
         "engine",
         "the storage backends",
-        &["batch", "error", "scan", "env", "format", "data_dir"],
+        &["binary", "batch", "error", "scan", "env", "format", "data_dir"],
     ),
     module(
         "store",
         "the contract, implemented over an engine",
         &[
-            "shards", "batch", "limits", "memory", "error", "key", "scan", "page", "heads", "env",
-            "codec", "options", "lock", "prefetch", "dba", "stream", "format", "data_dir",
-            "engine",
+            "binary", "shards", "batch", "limits", "memory", "error", "key", "scan", "page",
+            "heads", "env", "codec", "options", "lock", "prefetch", "dba", "stream", "format",
+            "data_dir", "engine",
         ],
     ),
     module(
         "entity",
         "serialized execution of commands over any `Dba`",
         &[
+            "binary",
             "simulated",
             "shards",
             "batch",
@@ -436,7 +438,17 @@ pub(super) const CORE: &[Layer] = &[
     module(
         "internal",
         "what only the other crates of kvs use",
-        &["simulated", "shards", "key_events", "records", "data_dir", "store", "entity", "file"],
+        &[
+            "binary",
+            "simulated",
+            "shards",
+            "key_events",
+            "records",
+            "data_dir",
+            "store",
+            "entity",
+            "file",
+        ],
     ),
 ];
 

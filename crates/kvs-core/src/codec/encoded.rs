@@ -6,7 +6,7 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{TAG_POSTCARD, UNRECORDED_VERSION, Value};
-use crate::codec::binary;
+use crate::binary;
 use crate::error::{DbaError, Result};
 
 /// An already encoded value, for code that handles values without knowing their type.

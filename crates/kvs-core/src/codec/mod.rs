@@ -13,7 +13,6 @@
 //! stored as [`Json`]. [`ordered`] is an order-preserving encoding for keys. [`Encoded`] carries values of unknown
 //! type, and tables store [records](Record). [`Shapes`] describe a stored type.
 
-pub(crate) mod binary;
 mod encoded;
 mod json;
 pub mod ordered;
@@ -29,6 +28,7 @@ use std::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::binary;
 use crate::error::{DbaError, Result};
 use round_trip::{Rewritten, Trace};
 use versioned::has_older_versions;

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::versioned::{self, Schema, Versioned, has_older_versions};
 use super::{FIRST_VERSION, Value, json, newer};
-use crate::codec::binary;
+use crate::binary;
 use crate::error::{DbaError, Result};
 
 const TAG_JSON: u8 = 0x02;

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{FIRST_VERSION, Shapes, TAG_POSTCARD, UNRECORDED_VERSION, Value};
-use crate::codec::binary;
+use crate::binary;
 use crate::error::{DbaError, Result};
 
 /// A versioned type. Each version names its predecessor and migrates from it.
@@ -255,7 +255,7 @@ mod tests {
             (&[1, 3, 7, 8, 9], "version 3, but this type reads only up to version 2"),
             (&[1, 0, 7], "is invalid"),
             (&[1, 2, 7, 8, 9], "left over"),
-            (&[1, 2, 7], "Hit the end"),
+            (&[1, 2, 7], "end before the value"),
         ];
         for (bytes, expected) in cases {
             let error = read::<V2>(bytes).unwrap_err().to_string();

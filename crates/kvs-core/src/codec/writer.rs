@@ -2,9 +2,10 @@
 
 use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
 
+use super::Error;
 use super::round_trip::{Trace, lost};
 use super::structure::{field_serializers, structure_methods};
-use super::{Error, binary};
+use crate::binary;
 
 /// Appends the value's postcard encoding to `out`.
 pub(super) fn write<T: Serialize>(

@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::{EngineError, EngineResult, Verifier};
-use crate::codec::binary;
+use crate::binary;
 use crate::data_dir::{Folder, is_damage};
 use crate::error::{Damage, DbaError};
 

@@ -16,8 +16,8 @@
 use std::ops::Bound;
 
 use super::lifecycle::MARKER;
+use crate::binary;
 use crate::codec::Value;
-use crate::codec::binary;
 use crate::dba::{Dba, get_row};
 use crate::error::{DbaError, Result};
 use crate::format::{ending, typed};

@@ -233,7 +233,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::codec::binary;
+    use crate::binary;
     use crate::format::stored_key::RowKind;
     use crate::store::Store;
 

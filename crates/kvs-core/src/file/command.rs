@@ -396,7 +396,7 @@ mod tests {
     use std::num::NonZeroU32;
 
     use super::*;
-    use crate::codec::binary;
+    use crate::binary;
 
     /// Returns one command of each kind with its postcard bytes, which must never change.
     fn fixture() -> Vec<(Step, Vec<u8>)> {

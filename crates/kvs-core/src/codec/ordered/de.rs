@@ -6,7 +6,7 @@ use serde::de::{
 };
 
 use super::{ABSENT, END, ESCAPE, ESCAPED_ZERO, Error, PRESENT, raw};
-use crate::codec::binary;
+use crate::binary;
 
 pub(super) struct Deserializer<'a> {
     pub(super) input: &'a [u8],

@@ -24,7 +24,7 @@ use super::ordered::{self, OrderedBytes};
 use super::round_trip::Trace;
 use super::versioned::has_older_versions;
 use super::{Encoded, FIRST_VERSION, Schema, TAG_POSTCARD, writer};
-use crate::codec::binary;
+use crate::binary;
 use crate::error::{DbaError, Result, without_paths};
 use from_json::FromJson;
 

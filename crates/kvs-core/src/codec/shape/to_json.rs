@@ -11,7 +11,8 @@ use serde::de::{
 use serde_json::{Map, Number, Value as Json, json};
 
 use super::{DEPTH_MAX, Node, Shape};
-use crate::codec::{Bytes, Error, binary, ordered};
+use crate::binary;
+use crate::codec::{Bytes, Error, ordered};
 
 /// The maximum number of JSON values in a result, which bounds its memory.
 const VALUES_MAX: usize = 1 << 21;

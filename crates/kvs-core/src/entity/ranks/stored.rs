@@ -13,7 +13,7 @@ use super::Part;
 use super::index::separator;
 use super::scanned::{PAGE, Scanned, between};
 use crate::batch::{Batch, Op};
-use crate::codec::binary;
+use crate::binary;
 use crate::codec::{Bytes, Value};
 use crate::dba::{Dba, get_row};
 use crate::error::{DbaError, Result};

@@ -10,7 +10,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::Disk;
 use super::spans::{Spans, bounds, point, span};
-use crate::codec::binary;
+use crate::binary;
 use crate::dba::StoredRow;
 use crate::engine::{EngineError, Io, Wait, WriteSet};
 use crate::error::{Damage, DbaError, Result, TransientRead};

@@ -150,7 +150,7 @@ fn invalid_layout_bytes_are_rejected() {
         (with(0, 7), "unknown codec tag 0x07"),
         (with(1, 2), "schema version 2, but this type reads only up to version 1"),
         (longer, "1 bytes are left over"),
-        (bytes[..last].to_vec(), "Hit the end"),
+        (bytes[..last].to_vec(), "end before the value"),
         (with(last, 3), "invalid layout"),
         (with(last, bytes[last - 1]), "invalid layout"),
     ];
