@@ -116,7 +116,8 @@ pub struct ConsensusConfig {
     /// The minimum election timeout. Each election has a random timeout between this and `election_max`. Must exceed
     /// `heartbeat`; default 1 s.
     pub election_min: Duration,
-    /// The maximum election timeout. Must exceed `election_min`; default 2 s.
+    /// The maximum election timeout. Must exceed `election_min`; default 2 s. The layout changes only while a majority of
+    /// the voters answers heartbeats within this time.
     pub election_max: Duration,
     /// How long a voter may be silent before a live member replaces it. Should be far above `election_max`; default 30
     /// s.

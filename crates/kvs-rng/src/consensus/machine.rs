@@ -21,7 +21,7 @@ use super::config::{
 use super::disk::Disk;
 use super::error::ConsensusError;
 use super::format::{self, FormatError};
-use super::log;
+use super::log::{self, LogStore};
 use super::published::Published;
 use crate::layout::Layout;
 
@@ -135,6 +135,17 @@ impl Machine {
             }
         }
         Ok(Self { disk: disk.clone(), state, published })
+    }
+
+    /// Fails if `log` lacks entries that this state needs. Releases up to 0.1.2 could purge those before they had stored a snapshot.
+    pub(crate) async fn check_log(&self, log: &LogStore) -> Result<(), ConsensusError> {
+        let purged = log.state().await.map_err(ConsensusError::stopped)?.last_purged_log_id;
+        if purged.map(|it| it.index) <= self.state.applied.map(|it| it.index) {
+            return Ok(());
+        }
+        Err(ConsensusError::stopped(
+            "an earlier release crashed while it stored a snapshot of the layout; replace this node",
+        ))
     }
 
     /// Persists `state`, then makes it current.

@@ -29,6 +29,7 @@ mod config;
 mod demotion;
 mod disk;
 mod error;
+mod fifo_watch;
 mod format;
 mod handle;
 mod join;
@@ -149,6 +150,7 @@ impl Consensus {
             Machine::open(&disk, published.clone()).await.map_err(ConsensusError::stopped)?;
         let caller = Caller::new(link, published.clone());
         let log = LogStore::new(&disk);
+        machine.check_log(&log).await?;
         SeamRuntime::draw_from(env.random.clone());
         let raft = Raft::new(RaftId(id), raft_config, caller.clone(), log, machine).await;
         let raft = raft.map_err(ConsensusError::stopped)?;
@@ -280,12 +282,15 @@ impl Consensus {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
+        let is_sole_leader =
+            metrics.state.is_leader() && membership.voter_ids().eq([RaftId(self.id)]);
+        let majority_heard = metrics.last_quorum_acked.map(|it| it.elapsed());
         ConsensusStatus {
             leader: metrics.current_leader.map(|leader| leader.0),
             voters: membership.voter_ids().map(|id| id.0).collect(),
             learners: membership.non_write_voter_ids().map(|id| id.0).collect(),
             term: metrics.current_term,
-            majority_heard: metrics.last_quorum_acked.map(|it| it.elapsed()),
+            majority_heard: is_sole_leader.then_some(Duration::ZERO).or(majority_heard),
             stopped: metrics.running_state.as_ref().err().map(ToString::to_string),
         }
     }
@@ -304,10 +309,10 @@ impl Consensus {
         self.raft.runtime_config().elect(!is_stalled);
     }
 
-    /// Stops Raft and waits for its last write.
+    /// Stops Raft, and waits for its last write to the log.
     pub async fn shutdown(&self) {
         self.disk.0.close();
-        if let Err(error) = self.raft.shutdown().await {
+        if let Err(error) = self.raft.try_shutdown().await {
             tracing::warn!(%error, "layout consensus did not shut down cleanly");
         }
     }

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use kvs_core::env::{self, Random, SystemRandom};
 use openraft::{AsyncRuntime, OptionalSend};
-use openraft_rt_tokio::{
-    TokioInstant, TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime, TokioWatch,
-};
+use openraft_rt_tokio::{TokioInstant, TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime};
 use rand::TryRng;
+
+use super::fifo_watch::FifoWatch;
 
 /// Tokio, with tasks and random numbers from `kvs_core::env`. Timers are tokio's own, which a
 /// simulation pauses.
@@ -40,7 +40,7 @@ impl AsyncRuntime for SeamRuntime {
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
     type ThreadLocalRng = SeamRng;
     type Mpsc = TokioMpsc;
-    type Watch = TokioWatch;
+    type Watch = FifoWatch;
     type Oneshot = TokioOneshot;
     type Mutex<T: OptionalSend + 'static> = TokioMutex<T>;
 

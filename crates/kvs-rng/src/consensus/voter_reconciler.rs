@@ -7,7 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, RaftMetrics, ServerState};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -68,7 +70,7 @@ impl VoterReconciler {
         let (mut leading_since, mut up_since) = (None, BTreeMap::new());
         let mut stalls = Stalls::default();
         loop {
-            if metrics.borrow_watched().running_state.is_err() {
+            if matches!(metrics.changed().now_or_never(), Some(Err(_))) {
                 return;
             }
             let leads = metrics.borrow_and_update().state == ServerState::Leader;
@@ -186,7 +188,6 @@ impl VoterReconciler {
     }
 
     async fn take(&self, step: &Step) -> Result<(), String> {
-        tracing::info!(?step, "changing the layout's voters");
         let change = match step {
             Step::Reach(id, address) => {
                 ChangeMembers::SetNodes([(RaftId(*id), Peer { address: *address })].into())
@@ -198,7 +199,17 @@ impl VoterReconciler {
         };
         let change = self.raft.change_membership(change, true);
         match timeout(self.config.election_max * 2, change).await {
-            Ok(Ok(_)) => Ok(()),
+            Ok(Ok(_)) => {
+                tracing::info!(?step, "changed the layout's voters");
+                Ok(())
+            }
+            // A new leader must first commit an entry, and hear from a majority.
+            Ok(Err(RaftError::APIError(
+                ClientWriteError::ForwardToLeader(_)
+                | ClientWriteError::ChangeMembershipError(
+                    ChangeMembershipError::UncommittedLeaderLog(_),
+                ),
+            ))) => Ok(()),
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err("timed out waiting for a majority of the voters".to_owned()),
         }

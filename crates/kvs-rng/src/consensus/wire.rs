@@ -21,7 +21,7 @@ pub(crate) struct Request {
 pub(crate) enum Body {
     /// Log entries, or a heartbeat if there are none.
     Append(AppendEntriesRequest<Types>),
-    /// A candidate asks for a vote. The request of `openraft` has a further field, which older releases can't decode.
+    /// A candidate asks for a vote. The `VoteRequest` of `openraft` has an extra field, which older releases can't decode.
     Vote { vote: Vote, last_log_id: Option<LogId> },
     /// The full state, for a node that lags behind the start of the log.
     Snapshot(Box<SnapshotMessage>),
@@ -122,13 +122,13 @@ pub(crate) enum Response {
 /// The outcome of [`Body::Append`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Appended {
-    /// The node has all entries.
+    /// The follower has all entries.
     All,
-    /// It has them only up to this one.
+    /// The follower has them only up to this one.
     UpTo(Option<LogId>),
-    /// It lacks the entry before them.
+    /// The follower lacks the entry before them.
     Conflict,
-    /// It knows a higher vote than the sender's.
+    /// The follower knows a higher vote than the sender's.
     HigherVote(Vote),
 }
 

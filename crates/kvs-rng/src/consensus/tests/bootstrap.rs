@@ -12,6 +12,8 @@ async fn a_node_founds_a_cluster_once() {
     assert_eq!(*founded, first_layout(1, 1));
     assert_eq!(cluster.layout(1), founded);
     assert_eq!(cluster.status(1).voters, ids([1]));
+    sleep(LONG).await;
+    assert_eq!(cluster.status(1).majority_heard, Some(Duration::ZERO));
 
     let again = cluster.node(1).found(first_layout(2, 1)).await;
     assert!(matches!(again, Err(FoundError::Exists)), "{again:?}");

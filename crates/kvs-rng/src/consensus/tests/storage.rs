@@ -60,6 +60,17 @@ async fn state_survives_reopening() {
 }
 
 #[tokio::test]
+async fn a_log_that_was_purged_before_its_snapshot_was_stored_is_refused() {
+    let disk = Disk::new(&Store::memory());
+    let (mut log, machine) =
+        (LogStore::new(&disk), Machine::open(&disk, Published::default()).await.unwrap());
+    machine.check_log(&log).await.unwrap();
+    log.purge(log_id(1, 5)).await.unwrap();
+    let error = machine.check_log(&log).await.unwrap_err();
+    assert!(error.to_string().ends_with("replace this node"), "{error}");
+}
+
+#[tokio::test]
 async fn damage_is_noticed() {
     let store = Store::memory();
     let mut log = LogStore::new(&Disk::new(&store));
