@@ -2,8 +2,6 @@
 //!
 //! Prose becomes empty lines, so that errors have the page's line numbers.
 
-#![expect(clippy::print_stdout, reason = "cargo reads a build script's instructions from stdout")]
-
 use std::path::PathBuf;
 use std::{env, fs, io};
 

@@ -119,7 +119,7 @@ async fn an_unauthenticated_connection_times_out() {
     let (_stream, task) = connect(server(Some("secret")));
     closed(task, Instant::now(), LOGIN_MAX).await;
     // Other traffic, even complete requests, doesn't extend the deadline.
-    for letter in [b'x', b'\n'] {
+    for letter in *b"x\n" {
         let (stream, task) = connect(server(Some("secret")));
         env::spawn(trickle(stream, letter));
         closed(task, Instant::now(), LOGIN_MAX).await;

@@ -49,7 +49,7 @@ impl RouteFinder {
     /// Runs until the node stops.
     pub(super) async fn run(self) {
         let mut detours = BTreeMap::new();
-        for round in 0_usize.. {
+        for round in 0..=usize::MAX {
             sleep(PERIOD).await;
             let Some(layout) = self.layouts.current() else { continue };
             let relays = self.relays(&layout, round).await;

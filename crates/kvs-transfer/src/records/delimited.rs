@@ -11,7 +11,7 @@ use super::quotes::{self, Quoting};
 use super::source::{Reader, Source};
 use super::{Position, RECORD_BYTES_MAX, Record, RecordSpec, Records, unreadable};
 
-pub(super) const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+pub(super) const DELIMITERS: [u8; 4] = *b",;\t|";
 /// The number of lines that are searched for the header, which may follow a title.
 const TITLE_LINES_MAX: usize = 20;
 /// The header must be within this many bytes of the start.

@@ -226,7 +226,7 @@ impl State {
     fn invalidate(&mut self, name: &[u8]) {
         let (mut clients, key) = (self.remove(name), Database::split(name).1);
         // Each step finds a prefix of the key, or rules out the longer ones.
-        let mut rest = Some(key).filter(|_| !key.is_empty() && !is_internal(name));
+        let mut rest = (!key.is_empty() && !is_internal(name)).then_some(key);
         while let Some((prefix, ids)) = rest
             .and_then(|it| self.prefixes.range::<[u8], _>((Unbounded, Included(it))).next_back())
         {

@@ -312,12 +312,11 @@ impl Switch {
                 "the standby is {} behind; wait until it has caught up, or raise --max-lag",
                 lag(status.lag_ms)
             )
-        } else if let Some(records) = old_records(status.records_ms, status.time_ms) {
+        } else {
+            let records = old_records(status.records_ms, status.time_ms)?;
             format!(
                 "the standby's {records}; just after an upgrade, wait a little. If that lasts, run `kvs dump now` on the primary"
             )
-        } else {
-            return None;
         };
         Some(problem)
     }
