@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, select, try_join_all};
+use kvs_core::Database;
 
 use super::outages::write_and_read;
 use crate::check::Violation;
@@ -117,13 +118,13 @@ async fn use_small_keys(context: Context) -> Probed {
 /// Gives each bucket an owner. Otherwise a timer in an idle bucket would cause a take-over.
 async fn use_all_buckets(context: Context) -> Probed {
     let layout = context.kvs.node().and_then(|it| it.layout()).ok_or("there is no layout")?;
-    let home = context.world.scenario.home();
+    // Every other database is within one bucket.
+    let entities = context.entities.database(Database::ZERO);
     let key_in = |bucket| {
         let mut keys = (0..u32::MAX).map(|n| format!("idle/{n}"));
-        keys.find(|key| layout.bucket_of(&home.qualify(key.as_bytes())) == bucket)
+        keys.find(|key| layout.bucket_of(key.as_bytes()) == bucket)
     };
-    try_join_all(layout.buckets().filter_map(key_in).map(|key| context.entities.type_of(key)))
-        .await?;
+    try_join_all(layout.buckets().filter_map(key_in).map(|key| entities.type_of(key))).await?;
     Ok(())
 }
 
