@@ -376,11 +376,12 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
     match rule {
         Rule::ConfirmedTime => Some(130),
         Rule::SteadyTime => Some(110),
-        Rule::EmptyJoiners => Some(15),
+        Rule::OneCount => Some(20),
+        Rule::EmptyJoiners => Some(12),
         Rule::LostHeads => Some(7),
         Rule::LogReserve => Some(29),
         Rule::AbandonedPops => Some(1659),
-        Rule::LostWatches => Some(2),
+        Rule::LostWatches => Some(3),
         _ => None,
     }
 }
