@@ -162,7 +162,10 @@ impl Journal {
         let clocks = self.clocks.lock();
         let confirmed = clocks.values().filter(|clock| clock.is_confirmed());
         let source_ms = confirmed.map(|clock| clock.now_ms()).chain(majority_ms).min()?;
-        let slowest_ms = clocks.values().map(|clock| clock.now_ms()).min()?;
+        // If no node knows the ring's time, the next round can take their times back to the system clocks.
+        let may_fall = clocks.values().all(|clock| !clock.is_confirmed());
+        let readings = clocks.values().map(|clock| clock.now_ms());
+        let slowest_ms = readings.chain(may_fall.then_some(source_ms)).min()?;
         // The median of agreeing clocks may be behind one of them, and a node may be behind that median.
         Some(slowest_ms.max(source_ms.saturating_sub(2 * SKEW_MAX_MS)))
     }
