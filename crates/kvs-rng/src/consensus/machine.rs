@@ -43,6 +43,11 @@ impl State {
         state.map(Option::unwrap_or_default)
     }
 
+    /// Stores the state.
+    pub(super) async fn save(&self, disk: &Disk) -> Result<(), StorageError> {
+        log::write(disk, "layout state", STATE, self).await
+    }
+
     /// Decodes a snapshot.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         format::decode("layout snapshot", bytes)
@@ -150,7 +155,7 @@ impl Machine {
 
     /// Persists `state`, then makes it current.
     async fn keep(&mut self, state: State) -> Result<(), StorageError> {
-        log::write(&self.disk, "layout state", STATE, &state).await?;
+        state.save(&self.disk).await?;
         self.state = state;
         if let Some(layout) = &self.state.layout {
             self.published.agree(layout);

@@ -7,13 +7,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use kvs_core::Store;
-use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::vote::RaftLeaderId;
 use thiserror::Error;
 
 use super::config::{
-    Entry, LeaderId, LogId, Membership, Peer, Proposal, RaftId, StorageError, Vote,
+    LeaderId, LogId, Membership, Peer, RaftId, StorageError, StoredMembership, Vote,
 };
 use super::disk::Disk;
 use super::log::LogStore;
@@ -76,39 +75,30 @@ pub async fn force_voters(
     for entry in log.try_get_log_entries(left..).await? {
         state.apply(entry);
     }
-    let agreed = state.layout.ok_or(RecoverError::NoLayout)?;
     // The node may have fetched a layout that is newer than its log.
-    let newest = newer(Some(agreed.clone()), newest(disk.raw()).await?);
-    let layout = newest.unwrap_or_else(|| agreed.clone());
+    let layout = newer(state.layout, newest(disk.raw()).await?).ok_or(RecoverError::NoLayout)?;
     if layout.member(node).is_none() {
         return Err(RecoverError::NotMember { node });
     }
-    let mut last = log.state().await?.last_log_id;
-    if let Some(applied) = state.applied.filter(|applied| Some(*applied) > last) {
-        // An installed snapshot is ahead of the log.
-        log.purge(applied).await?;
-        last = Some(applied);
-    }
     let voted_term = log.vote().await?.map_or(0, |vote| vote.leader_id().term);
-    let term = voted_term.max(last.map_or(0, |last| last.leader_id.term));
+    let term = voted_term.max(state.applied.map_or(0, |last| last.leader_id.term));
     let epoch =
         (term / EPOCH_TERMS).checked_add(1).and_then(|epoch| epoch.checked_mul(EPOCH_TERMS));
     let term = epoch.ok_or(RecoverError::Epochs)?;
 
+    // Another survivor may have committed more entries, and would skip new ones at their indexes. So the log restarts far
+    // ahead, and every survivor gets a snapshot.
     let me = RaftId(node);
-    let voters = BTreeMap::from([(me, Peer { address })]);
-    let mut payloads = vec![EntryPayload::Membership(Membership::from(voters))];
-    if layout.version() > agreed.version() {
-        let (base, next) = (Some(agreed.version()), Box::new(layout.clone()));
-        payloads.push(EntryPayload::Normal(Proposal { base, next }));
-    }
-    let entries = (last.map_or(0, |last| last.index + 1)..).zip(payloads);
-    let entries = entries.map(|(index, payload)| Entry {
-        log_id: LogId { leader_id: LeaderId::new(term, me), index },
-        payload,
-    });
+    let start = LogId { leader_id: LeaderId::new(term, me), index: term };
+    let voters = Membership::from(BTreeMap::from([(me, Peer { address })]));
+    let state = State {
+        applied: Some(start),
+        membership: StoredMembership::new(Some(start), voters),
+        layout: Some(layout.clone()),
+    };
     log.save_vote(&Vote::new(term, me)).await?;
-    log.add(entries).await?;
+    state.save(&disk).await?;
+    log.purge(start).await?;
     tracing::warn!(
         %node,
         cluster = %layout.cluster(),

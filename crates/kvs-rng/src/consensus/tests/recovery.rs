@@ -88,3 +88,27 @@ async fn a_survivor_keeps_its_fetched_layout() {
     let next = cluster.node(1).propose(&quorum(1, 1, 1), LONG).await.unwrap();
     assert_eq!(next.version(), told.version() + 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_survivor_with_a_longer_log_follows_the_forced_voter() {
+    let mut cluster = Cluster::of(5).await;
+    cluster.stop(4).await;
+    for w in 1..=5 {
+        cluster.node(5).propose(&quorum(5, w, 5), LONG).await.unwrap();
+    }
+    sleep(Duration::from_secs(1)).await;
+    let newest = cluster.layout(5);
+    for n in [1, 2, 3, 5] {
+        cluster.stop(n).await;
+    }
+    // Both survivors show the same version, although node 4 lacks its entries.
+    keep_newest(&Disk::new(&cluster.stores[&4]), &newest).await.unwrap();
+    force_voters(&cluster.stores[&4], id(4), address(4)).await.unwrap();
+    cluster.start(4).await;
+    cluster.start(5).await;
+    for n in 1..=3 {
+        cluster.node(4).propose(&Change::Leave(id(n)), LONG).await.unwrap();
+    }
+    cluster.settled(4..=5).await;
+    assert_eq!(cluster.layout(5).version(), newest.version() + 3);
+}
