@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use super::error::ConsensusError;
 use super::machine::Machine;
-use super::network::RESPONSE_TIMEOUT;
 use super::runtime::SeamRuntime;
 use crate::identity::NodeId;
 use crate::layout::Layout;
@@ -156,13 +155,16 @@ impl ConsensusConfig {
             heartbeat_interval: ms(self.heartbeat),
             election_timeout_min: ms(self.election_min),
             election_timeout_max: ms(self.election_max),
-            install_snapshot_timeout: ms(RESPONSE_TIMEOUT),
             max_payload_entries: APPEND_ENTRIES_MAX,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries.max(1)),
             replication_lag_threshold: self.snapshot_entries.max(1).saturating_mul(2),
             max_in_snapshot_log_to_keep: self.snapshot_entries,
             // A node may return with an old directory, or after its disk has lost writes.
             allow_log_reversion: Some(true),
+            // A former leader that campaigned at its restart could depose its successor.
+            enable_leader_restore: Some(false),
+            // An election stores a vote, which waits for a full disk. So a node enables elections only once it has started.
+            enable_elect: false,
             ..openraft::Config::default()
         };
         let config = config.validate();

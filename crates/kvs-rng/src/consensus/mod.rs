@@ -156,6 +156,7 @@ impl Consensus {
         let raft = raft.map_err(ConsensusError::stopped)?;
         // After this call, the metrics reflect the state on disk.
         raft.with_raft_state(|_| ()).await?;
+        raft.runtime_config().elect(true);
         let proposer =
             Proposer::new(id, raft.clone(), published.clone(), caller.clone(), admission);
         let reconciler = VoterReconciler {

@@ -27,7 +27,7 @@ use crate::layout::Layout;
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 /// How long Raft waits for the response to a request. Each entry holds a whole layout, which a node may be slow to store. A dead node
 /// needs no short timeout: the transport closes its connection, and elections have their own timer.
-pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delays between attempts to reach an unreachable node. The last one repeats.
 const BACKOFF_MS: [u64; 4] = [100, 200, 500, 1000];
 

@@ -78,3 +78,21 @@ async fn consensus_survives_temporary_write_failures() {
     all(Writes::Lose);
     cluster.stop(second).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_restarts_while_its_disk_refuses_writes() {
+    let mut cluster = Cluster::new(1);
+    let disk = disk();
+    cluster.stores.insert(1, disk.store());
+    cluster.form(1).await;
+    cluster.stop(1).await;
+
+    disk.writes(Writes::Refuse);
+    let start = tokio::time::timeout(LONG, cluster.start(1));
+    start.await.expect("the start waited for the disk");
+    assert_eq!(cluster.status(1).voters, ids([1]));
+    until("it to wait", async || cluster.node(1).waits_for_disk().is_some()).await;
+
+    disk.writes(Writes::Work);
+    cluster.node(1).propose(&quorum(3, 2, 2), LONG).await.unwrap();
+}

@@ -198,3 +198,18 @@ async fn a_node_joins_although_responses_take_longer_than_a_heartbeat() {
         cluster.settled(1..=n).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_former_leader_restarts_without_deposing_its_successor() {
+    let mut cluster = Cluster::of(3).await;
+    // Votes of one term are ordered by node id, so several pairs of leaders are tried.
+    for _ in 0..6 {
+        let former = cluster.new_leader(1..=3).await;
+        cluster.stop(former).await;
+        let leader = cluster.new_leader((1..=3).filter(|n| *n != former)).await;
+        let term = cluster.status(leader).term;
+        cluster.start(former).await;
+        sleep(LONG).await;
+        assert_eq!((cluster.leader(1..=3), cluster.status(leader).term), (Some(leader), term));
+    }
+}
