@@ -113,7 +113,7 @@ fn a_standby_follows_across_a_crash_and_takes_over() {
 
 #[test]
 fn a_delayed_standby_stops_before_a_mistake() {
-    let backups = TempDir::new().unwrap();
+    let (backups, began_ms) = (TempDir::new().unwrap(), now_ms());
     let primary = Node::started(&shipping_to(backups.path()));
     wait_until_shipped(&primary);
     let flags = [&standby_of(backups.path())[..], &["--standby-delay=1h"]].concat();
@@ -126,7 +126,7 @@ fn a_delayed_standby_stops_before_a_mistake() {
         let status = &wait_for(node, |it| it["standby"]["phase"] == "following")["standby"];
         let [time_ms, records_ms] =
             ["time_ms", "records_ms"].map(|it| status[it].as_u64().unwrap());
-        assert!((1..=time_ms + 1).contains(&records_ms), "{status}");
+        assert!((began_ms..=time_ms + 1).contains(&records_ms), "{status}");
         assert_eq!(len(node, "purchases"), 0, "it stays at its base");
     }
     standby.wait_for_http("/metrics", "\nkvs_standby_delay_seconds 3600\n");
