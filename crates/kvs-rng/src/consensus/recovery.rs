@@ -70,7 +70,7 @@ pub async fn force_voters(
     disk.close();
     let mut state = State::load(disk.raw()).await?;
     let mut log = LogStore::new(&disk);
-    // As the only voter, this node commits its entire log.
+    // All entries of this node count as committed.
     let left = state.applied.map_or(0, |applied| applied.index + 1);
     for entry in log.try_get_log_entries(left..).await? {
         state.apply(entry);
@@ -97,8 +97,8 @@ pub async fn force_voters(
         layout: Some(layout.clone()),
     };
     log.save_vote(&Vote::new(term, me)).await?;
+    // This write completes the recovery. At the next start, `openraft` purges the log up to the state.
     state.save(&disk).await?;
-    log.purge(start).await?;
     tracing::warn!(
         %node,
         cluster = %layout.cluster(),
