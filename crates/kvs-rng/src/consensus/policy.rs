@@ -83,7 +83,7 @@ pub(crate) fn next_step(layout: &Layout, view: &View<'_>) -> Option<Step> {
 }
 
 fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-    // A leaving node may be stopped as soon as its data has moved, so it must not vote.
+    // A leaving node may be stopped as soon as its data has moved, so another member should take its vote.
     let leaving: BTreeSet<NodeId> = layout.leaving().collect();
     let stays = |id: &&NodeId| !leaving.contains(*id);
     let members: BTreeSet<NodeId> = layout.members().keys().filter(stays).copied().collect();
@@ -114,6 +114,10 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
         let Some(best) = fit.iter().copied().min_by_key(best) else { break };
         fit.remove(&best);
         chosen.insert(best);
+    }
+    // An even set tolerates one failure fewer, so a leaving voter stays until another member can replace it.
+    if chosen.len().is_multiple_of(2) {
+        chosen.extend(voters.intersection(&leaving).next());
     }
     if chosen == *voters
         && let Some((voter, learner)) = swap_between_zones(layout, view, voters, fit)

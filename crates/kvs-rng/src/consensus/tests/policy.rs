@@ -180,6 +180,13 @@ fn a_leaving_node_keeps_its_vote_while_the_majority_needs_it() {
 }
 
 #[test]
+fn a_leaving_node_keeps_its_vote_until_another_can_take_it() {
+    let layout = layout(&[0; 4]).apply_in_stages(&Change::Leave(id(2))).unwrap();
+    let voters = ids([1, 2, 3]);
+    assert_eq!(settle(&layout, voters.clone(), &ids([4])), [voters]);
+}
+
+#[test]
 fn a_zone_gives_up_its_majority_to_a_stable_learner() {
     let layout = layout(&[0, 0, 0, 1, 1, 1, 2, 2, 2]);
     let mut view = View {
