@@ -553,6 +553,11 @@ fn a_node_that_cannot_write_is_repaired_during_a_backup() {
 }
 
 #[test]
+fn a_node_that_cannot_open_a_log_is_repaired_during_a_backup() {
+    survive_bad_disk(Scenario::new(1_020_320, None).with_http().with_bad_disk());
+}
+
+#[test]
 fn a_damaged_node_starts_after_a_start_on_a_full_disk() {
     survive_bad_disk(Scenario::new(10_214, Some(3)).with_bad_disk());
 }

@@ -136,6 +136,12 @@ impl Logs {
         self.driver.quarantine.check(id)
     }
 
+    /// Returns whether damage keeps this node from opening a bucket's log, which it needs to vote and to accept entries.
+    pub(crate) async fn is_too_damaged_to_open(&self, id: Bucket) -> bool {
+        self.check_in_service(id).is_err()
+            || self.driver.bucket(id).await.is_err_and(|error| error.is_damage())
+    }
+
     /// Describes a log that is out of service on this node, if there is one.
     pub(crate) fn closed_log(&self) -> Option<String> {
         let closed = self.driver.quarantine.closed.lock_if_set()?;

@@ -165,8 +165,8 @@ impl DiskSupervisor {
                     break;
                 } else {
                     self.snapshots.set_draining(true);
-                    // A node that can't write can't vote either, and a bucket that is in doubt elsewhere needs its vote.
-                    if self.store.disk().damage().blocks_writes {
+                    // A bucket may have no majority without this node's vote, and the backup may be waiting for that bucket.
+                    if !self.can_vote().await {
                         self.snapshots.release_all();
                     }
                     self.report(
@@ -180,6 +180,20 @@ impl DiskSupervisor {
         let rebuilt = rebuilt.await;
         self.snapshots.set_draining(false);
         rebuilt.and(self.store.disk().remove_spare().await)
+    }
+
+    /// Returns whether this node can still vote in all its buckets, despite the damage.
+    async fn can_vote(&self) -> bool {
+        if self.store.disk().damage().blocks_writes {
+            return false;
+        }
+        let damaged = self.layouts.current().map(|layout| self.damaged(&layout).logs);
+        for bucket in damaged.unwrap_or_default() {
+            if self.logs.is_too_damaged_to_open(bucket).await {
+                return false;
+            }
+        }
+        true
     }
 
     async fn drop_unneeded(&self) -> Result<()> {
