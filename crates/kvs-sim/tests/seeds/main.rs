@@ -377,6 +377,7 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
         Rule::ConfirmedTime => Some(130),
         Rule::SteadyTime => Some(110),
         Rule::OneCount => Some(8),
+        Rule::Fence => Some(12),
         Rule::EmptyJoiners => Some(12),
         Rule::LostHeads => Some(7),
         Rule::LogReserve => Some(29),
