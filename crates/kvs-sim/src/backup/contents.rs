@@ -10,7 +10,6 @@ use kvs_core::{Batch, CallOptions, Database, Dba, Key, RecordPlace, Result, RowK
 use kvs_feed::Feed;
 
 use crate::clock::SKEW_MAX_MS;
-use crate::history::{Id, id_of};
 use crate::probes::Probed;
 
 /// The start of the keys of a directory's extents, which its garbage markers follow.
@@ -95,11 +94,11 @@ impl Contents {
         Ok(all)
     }
 
-    /// Returns the name of the record `key`, if it has the value `id`. `None` stands for an absent record.
-    pub(crate) fn record_with(&self, key: &Key, id: Option<Id>) -> Option<String> {
+    /// Returns the name of the record `key`, if it has this `value`. `None` stands for an absent record.
+    pub(crate) fn record_with(&self, key: &Key, value: Option<&Vec<u8>>) -> Option<String> {
         let name = format!("record {key}");
-        let found = self.0.get(&name).and_then(|it| id_of(&it.rows.first()?.1));
-        (found == id).then_some(name)
+        let found = self.0.get(&name).and_then(|it| Some(&it.rows.first()?.1));
+        (found == value).then_some(name)
     }
 
     /// Returns the part whose names are selected. A name starts with its type.

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use super::Driver;
 use crate::backup::{Archive, Contents};
 use crate::check::Violation;
+use crate::history::value_of;
 use crate::operations::Operation;
 use crate::probes::{Probe, Probed, with_retries};
 use crate::scenario::{Fault, Scenario};
@@ -267,8 +268,10 @@ impl Driver<'_> {
     /// Returns the records of a `backup` that have the value of an unacknowledged write which the ring has lost. A copy may have
     /// read it from the only replica that had it, before that one lost its disk.
     pub(super) fn vanished_records(&self, (backup, _): &Snapshot) -> BTreeSet<String> {
-        let vanished = self.world.history.vanished_writes();
-        vanished.iter().filter_map(|(key, id)| backup.record_with(key, *id)).collect()
+        let of_clients = self.world.history.vanished_writes().into_iter();
+        let mut vanished = self.world.shipping.journal.unacknowledged_records();
+        vanished.extend(of_clients.map(|(key, id)| (key, id.map(value_of))));
+        vanished.iter().filter_map(|(key, value)| backup.record_with(key, value.as_ref())).collect()
     }
 
     /// Reports the differences among the entities, files and records whose names are selected.

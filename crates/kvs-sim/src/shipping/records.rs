@@ -69,6 +69,19 @@ impl Journal {
         }
     }
 
+    /// Returns the keys and values of the writes with an unknown outcome that no acknowledged one has replaced.
+    pub(crate) fn unacknowledged_records(&self) -> Vec<(Key, Option<Vec<u8>>)> {
+        let mut unknown = Vec::new();
+        for RecordWrite { key, value, result, .. } in self.records.lock().values() {
+            match result {
+                Ok(()) => unknown.retain(|(other, _)| other != key),
+                Err(Outcome::Unknown) => unknown.push((key.clone(), value.clone().map(Vec::from))),
+                Err(Outcome::NotApplied) => {}
+            }
+        }
+        unknown
+    }
+
     /// Checks that each record has a value that it really had, and that no write from before `times.records_ms` has replaced.
     pub(super) async fn check_records(&self, kvs: &Kvs, times: Times) -> Probed {
         let (writes, records) =
