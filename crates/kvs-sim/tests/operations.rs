@@ -221,6 +221,13 @@ fn a_standby_that_is_promoted_during_a_move_has_all_closings() {
 
 #[test]
 #[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_promoted_standby_delivers_the_closings_that_a_move_has_delayed() {
+    let scenario = Scenario::new(1_010_070, None).during(&[Import, Move, Restore, Backup]);
+    assert_eq!(run(scenario.with_shipping().with_read_only_standby()).violations, []);
+}
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn orders_for_the_same_keys_commit_although_their_syncs_are_slow() {
     let run = run(Scenario::new(940_156, None).with_http());
     assert_eq!(run.violations, []);

@@ -36,8 +36,8 @@ pub(crate) async fn reopen_database_0(context: Context) -> Probed {
     .await
 }
 
-/// Opens the Redis port of a promoted standby, finishes the move there, and reopens database 0.
-pub(crate) async fn finish_on_standby(mut context: Context) -> Probed {
+/// Opens the Redis port of a promoted standby or a restored ring, finishes the move there, and reopens database 0.
+pub(crate) async fn finish_move(mut context: Context) -> Probed {
     context.redis = Some(Port::new(&context.kvs, &context.env));
     eventually(|| Move.run(&context)).await?;
     reopen_database_0(context).await

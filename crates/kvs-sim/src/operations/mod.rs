@@ -32,7 +32,7 @@ use crate::retry::eventually;
 use crate::workloads::Context;
 use crate::world::Phase;
 
-pub(crate) use database_move::{TARGET as MOVE_TARGET, finish_on_standby, reopen_database_0};
+pub(crate) use database_move::{TARGET as MOVE_TARGET, finish_move, reopen_database_0};
 
 /// The longest pause before a node looks for work, in milliseconds. Each failure of a step adds as much.
 const POLL_MS_MAX: u64 = 200;

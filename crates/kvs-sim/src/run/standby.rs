@@ -6,7 +6,7 @@ use kvs::archive::shipping::{Promotion, Until};
 
 use super::Driver;
 use crate::check::Violation;
-use crate::operations::finish_on_standby;
+use crate::operations::finish_move;
 use crate::probes::Probe;
 use crate::scenario::{Fault, Incident};
 use crate::shipping::{REFUSED_KEY, Times, View};
@@ -93,6 +93,9 @@ impl Driver<'_> {
         let (mut replay, _) = self.replay(View::Unpruned, Until::Time(time_ms))?;
         let (expected, found) = (replay.contents()?, standby.contents()?);
         let vanished = &self.vanished_records(&expected) | &self.vanished_records(&found);
+        let has_move = !self.world.scenario.home().is_zero();
+        // A closing may reach its feed only after the move.
+        let awaits_move = |name: &str| is_early && has_move && name.starts_with("finals of ");
         self.compare(CHECK, &expected, &found, |name| {
             // Each ring has closed the overdue periods, and delivered the pending closings, at its own time.
             // The closings of the finals are still compared, in a list of their own.
@@ -103,11 +106,17 @@ impl Driver<'_> {
             let depends_on_base = name.starts_with("record ");
             !(name.contains(REFUSED_KEY)
                 || vanished.contains(name)
+                || awaits_move(name)
                 || is_early && (has_timers || depends_on_base))
         });
-        if !self.world.scenario.home().is_zero() {
-            let finish = Probe::in_context(finish_on_standby);
-            standby.probe(finish, "a promoted standby finishes the move")?;
+        if has_move {
+            standby
+                .probe(Probe::in_context(finish_move), "a promoted standby finishes the move")?;
+        }
+        if has_move && is_early {
+            replay.probe(Probe::in_context(finish_move), "a restored ring finishes the move")?;
+            self.compare(CHECK, &replay.contents()?, &standby.contents()?, awaits_move);
+            self.violations.extend(replay.into_violations());
         }
         let write = Probe::on_keys(|_, key, kvs| async move {
             Ok(kvs.increment(format!("promoted/{key}"), 1).await? > 0)
