@@ -105,19 +105,23 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
     if let Some(silent) = silent.filter(|_| !fit.is_empty()) {
         chosen.remove(&silent);
     }
-    // Grow only to an odd number, but don't shrink an existing even set.
+    // Grow only to an odd number, which may include a leaving voter, but don't shrink an existing even set.
+    let leaving_voter = voters.intersection(&leaving).next();
     let reachable = wanted.min(chosen.len() + fit.len());
-    let goal =
-        if reachable % 2 == 1 { reachable } else { (reachable.max(1) - 1).max(chosen.len()) };
+    let goal = if reachable % 2 == 1 || leaving_voter.is_some() {
+        reachable
+    } else {
+        (reachable.max(1) - 1).max(chosen.len())
+    };
     while chosen.len() < goal {
         let best = |id: &NodeId| (voters_in_zone(layout, &chosen, *id), *id);
         let Some(best) = fit.iter().copied().min_by_key(best) else { break };
         fit.remove(&best);
         chosen.insert(best);
     }
-    // An even set tolerates one failure fewer, so a leaving voter stays until another member can replace it.
+    // Two voters tolerate no failure, and four only one, so a leaving voter stays until another member can replace it.
     if chosen.len().is_multiple_of(2) {
-        chosen.extend(voters.intersection(&leaving).next());
+        chosen.extend(leaving_voter);
     }
     if chosen == *voters
         && let Some((voter, learner)) = swap_between_zones(layout, view, voters, fit)

@@ -187,6 +187,13 @@ fn a_leaving_node_keeps_its_vote_until_another_can_take_it() {
 }
 
 #[test]
+fn a_silent_voter_is_replaced_while_another_leaves() {
+    let layout = layout(&[0; 4]).apply_in_stages(&Change::Leave(id(2))).unwrap();
+    let sets = settle(&layout, ids([1, 2, 3]), &ids([3]));
+    assert_eq!(sets, [ids([1, 2, 3]), ids([1, 2, 4])]);
+}
+
+#[test]
 fn a_zone_gives_up_its_majority_to_a_stable_learner() {
     let layout = layout(&[0, 0, 0, 1, 1, 1, 2, 2, 2]);
     let mut view = View {
