@@ -4,7 +4,7 @@
 //! wait for it. Anything larger is left to the purger, and the snapshot waits.
 
 use super::State;
-use crate::log::core::{Install, Message};
+use crate::log::core::{Install, Message, page_index};
 use crate::log::disk::writes::Writes;
 
 /// The most that the writer deletes itself.
@@ -24,7 +24,9 @@ impl Spare {
     pub(crate) fn after(self, install: Install, bytes: usize) -> Self {
         match self {
             _ if install.last => Self::Garbage,
-            Self::Staged(before) if install.page > 0 => Self::Staged(before.saturating_add(bytes)),
+            Self::Staged(before) if !install.is_first() => {
+                Self::Staged(before.saturating_add(bytes))
+            }
             _ => Self::Staged(bytes),
         }
     }
@@ -34,9 +36,9 @@ impl State {
     /// Returns whether `message` starts a snapshot that has to wait for the purger. If so, any earlier snapshot is
     /// abandoned. The caller drops the message, and the owner sends it again.
     pub(crate) fn postpones_snapshot(&mut self, message: &Message<Writes>) -> bool {
-        let Message::Install { epoch, position, page: 0, .. } = *message else { return false };
+        let Message::Install { epoch, position, page, .. } = *message else { return false };
         let is_small = matches!(self.spare, Spare::Staged(bytes) if bytes <= INLINE_BYTES_MAX);
-        if is_small || !self.core.starts_snapshot(epoch, position) {
+        if page_index(page) > 0 || is_small || !self.core.starts_snapshot(epoch, position) {
             return false;
         }
         self.core.abandon_snapshot();

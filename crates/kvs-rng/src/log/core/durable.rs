@@ -60,11 +60,18 @@ pub struct Changes<P> {
 pub struct Install {
     /// The log position that the rows reflect.
     pub position: Position,
-    /// The page number. Page 0 discards the rows that an earlier attempt staged.
+    /// The page number. The first page of a transfer discards the rows that an earlier attempt staged.
     pub page: u64,
     /// Whether this page completes the snapshot. If so, one atomic write replaces the bucket's rows with the staged
     /// ones, deletes all entries, and sets `floor` and `commit` to `position`.
     pub last: bool,
+}
+
+impl Install {
+    /// Returns whether this page starts a transfer.
+    pub(crate) fn is_first(&self) -> bool {
+        super::page_index(self.page) == 0
+    }
 }
 
 impl<P> Default for Changes<P> {

@@ -106,7 +106,7 @@ pub enum Action<P> {
         layout: u64,
         /// The log position that the page reflects.
         position: Position,
-        /// The page number, starting at 0.
+        /// The page number. A transfer starts at a multiple of 2^32, which is 0 for a core outside a node.
         page: u64,
         /// Always false: each page includes the changes since the previous one.
         is_fixed: bool,

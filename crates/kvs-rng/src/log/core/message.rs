@@ -108,7 +108,7 @@ pub enum Message<P> {
         layout: u64,
         /// The committed position that the rows reflect.
         position: Position,
-        /// The page number, starting at 0.
+        /// The page number. A transfer starts at a multiple of 2^32.
         page: u64,
         /// Whether this is the last page.
         last: bool,

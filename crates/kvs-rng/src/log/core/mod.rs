@@ -38,6 +38,7 @@ mod lease;
 mod limits;
 mod message;
 mod owner;
+mod pages;
 mod peer;
 mod reads;
 mod replay;
@@ -69,6 +70,7 @@ pub use event::{Action, Event};
 pub(crate) use invariants::{Violation, ensure};
 pub use limits::Limits;
 pub use message::Message;
+pub(crate) use pages::page_index;
 pub use rules::Rules;
 pub(crate) use trim::Keep;
 pub use voters::Voters;
@@ -92,6 +94,8 @@ pub struct Core<P> {
     role: Role<P>,
     tickets: VecDeque<Ticket>,
     staging: Option<Staging>,
+    /// The first page of the last outgoing snapshot, if [transfers are separate](Self::separate_transfers).
+    first_page: Option<u64>,
     /// The last reported time, and the lease that this node has granted.
     now: Duration,
     granted: Granted,
@@ -127,6 +131,7 @@ impl<P: Payload> Core<P> {
             role: Role::Replica,
             tickets: VecDeque::new(),
             staging: None,
+            first_page: None,
             now: Duration::ZERO,
             granted: Granted::default(),
             violation: None,

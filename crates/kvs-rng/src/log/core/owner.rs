@@ -337,7 +337,7 @@ impl<P: Payload> Core<P> {
                 (Some(append), None)
             }
             (Some(begun), _) => (None, Some(begun)),
-            (None, None) => (None, Some((committed, 0))),
+            (None, None) => (None, Some((committed, self.start_transfer()))),
         };
         actions.push(match (message, snapshot) {
             (Some(message), _) => Action::Send { to, message },

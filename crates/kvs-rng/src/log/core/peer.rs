@@ -1,5 +1,6 @@
 //! The owner's replication state for one replica.
 
+use super::page_index;
 use crate::log::entry::Position;
 
 /// The owner's view of another replica.
@@ -41,7 +42,7 @@ impl Peer {
 
     /// Returns how many snapshot pages the replica has acknowledged.
     pub(super) fn pages(&self) -> u64 {
-        self.snapshot.map_or(0, |(_, next)| next)
+        self.snapshot.map_or(0, |(_, next)| page_index(next))
     }
 
     /// Records a reply.

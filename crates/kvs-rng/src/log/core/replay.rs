@@ -13,7 +13,7 @@ impl<P: Payload> Core<P> {
     pub(crate) fn replicated(&self) -> Option<u64> {
         let Role::Owner(owner) = &self.role else { return None };
         let needs_after = |peer: &Peer| match peer.snapshot {
-            Some((position, 1..)) => position.seq,
+            Some((position, _)) if peer.pages() > 0 => position.seq,
             _ => peer.matched,
         };
         Some(owner.peers.values().map(needs_after).fold(self.log.commit, u64::min))
@@ -23,7 +23,8 @@ impl<P: Payload> Core<P> {
     /// whether it is unresponsive.
     pub(crate) fn missed_after(&self, node: NodeId) -> Option<(u64, bool)> {
         let Role::Owner(owner) = &self.role else { return None };
-        let peer = owner.peers.get(&node).filter(|peer| matches!(peer.snapshot, Some((_, 0))))?;
+        let peer =
+            owner.peers.get(&node).filter(|peer| peer.snapshot.is_some() && peer.pages() == 0)?;
         Some((peer.next.saturating_sub(1), peer.is_silent))
     }
 

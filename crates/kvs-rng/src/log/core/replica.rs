@@ -189,7 +189,7 @@ impl<P: Payload> Core<P> {
             // A later page has overtaken this one.
             return self.persist(changes, actions);
         }
-        let expected = if page == 0 { 0 } else { begun.map_or(0, |it| it.next) };
+        let expected = if install.is_first() { page } else { begun.map_or(0, |it| it.next) };
         if page != expected {
             self.persist(changes, actions);
             // Either earlier pages are missing, or this one is a duplicate.
@@ -206,7 +206,7 @@ impl<P: Payload> Core<P> {
         self.answer(from, installed((!last).then_some(next)), actions);
     }
 
-    /// Returns whether page 0 of a snapshot at `position` would discard the staged rows.
+    /// Returns whether the first page of a snapshot at `position` would discard the staged rows.
     pub(crate) fn starts_snapshot(&self, epoch: Epoch, position: Position) -> bool {
         let is_overtaken =
             self.staging.is_some_and(|it| it.epoch == epoch && it.position > position);

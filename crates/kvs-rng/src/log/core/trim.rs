@@ -74,7 +74,7 @@ impl<P: Payload> Core<P> {
     /// none of it.
     fn needs_after(&self, peer: &Peer) -> Option<u64> {
         match peer.snapshot {
-            Some((_, 0)) if peer.is_silent => None,
+            Some(_) if peer.is_silent && peer.pages() == 0 => None,
             Some((position, _)) => Some(position.seq),
             None if peer.is_silent && peer.next <= self.log.floor.seq => None,
             None => Some(peer.matched),

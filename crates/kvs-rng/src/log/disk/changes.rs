@@ -81,7 +81,7 @@ impl Changes {
     }
 
     pub(crate) fn begins_or_ends_snapshot(&self) -> bool {
-        self.install.as_ref().is_some_and(|(install, _)| install.page == 0 || install.last)
+        self.install.as_ref().is_some_and(|(install, _)| install.is_first() || install.last)
     }
 
     /// Takes over the rows of the `next` change in the same write, if both only apply rows to one bucket. A row that

@@ -19,6 +19,7 @@ use super::snapshot::{IDLE_MAX, OVERHEAD};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::bucket::BucketLog;
+use crate::log::core::page_index;
 use crate::log::entry::Position;
 use crate::rare_cell::RareCell;
 
@@ -71,10 +72,10 @@ fn size(key: &[u8], value: &[u8]) -> usize {
 }
 
 impl Snapshot {
-    fn new(generation: u8, position: Position) -> Self {
+    fn new(generation: u8, position: Position, number: u64) -> Self {
         Self {
             generation,
-            number: 0,
+            number,
             position,
             changes: Vec::new(),
             is_complete: false,
@@ -120,7 +121,7 @@ impl Snapshot {
 
     /// Returns how long the snapshot may go without a read before another takes its slot and its progress is lost.
     fn patience(&self) -> Duration {
-        let pages = u32::try_from(self.number).unwrap_or(u32::MAX);
+        let pages = u32::try_from(page_index(self.number)).unwrap_or(u32::MAX);
         (IDLE_AFTER + PATIENCE_PER_PAGE * pages).min(IDLE_MAX)
     }
 
@@ -147,7 +148,7 @@ impl FuzzySnapshots {
         self.running.lock().get(&(of, to)).is_some_and(|it| it.number + 1 == number)
     }
 
-    /// Starts the next page, or a new snapshot for page 0. The bucket's stored rows must reflect `position`.
+    /// Starts the next page, or a new snapshot for a first page. The bucket's stored rows must reflect `position`.
     ///
     /// A new snapshot may take the slot of an idle one. A snapshot doesn't count as idle while its page may still be in
     /// transit, which `backlog` estimates.
@@ -160,7 +161,7 @@ impl FuzzySnapshots {
         backlog: impl Fn(NodeId) -> Duration,
     ) {
         let (mut running, of) = (self.running.lock(), (bucket.id, to));
-        if number > 0 {
+        if page_index(number) > 0 {
             match running.get_mut(&of) {
                 Some(it) if it.number + 1 == number && it.page.is_some() => it.advance(position),
                 // A duplicate request.
@@ -179,7 +180,7 @@ impl FuzzySnapshots {
                 return;
             }
         }
-        running.insert(of, Snapshot::new(bucket.now().generation, position));
+        running.insert(of, Snapshot::new(bucket.now().generation, position, number));
     }
 
     /// Records that the throttle delays the current page until `send_at`, so that the snapshot doesn't count as idle.
@@ -280,7 +281,7 @@ impl FuzzySnapshots {
     #[cfg(test)]
     pub(crate) fn give_up(&self, of: Bucket, to: NodeId, pages: u64) -> bool {
         let mut running = self.running.lock();
-        running.get(&(of, to)).is_some_and(|it| it.number >= pages)
+        running.get(&(of, to)).is_some_and(|it| page_index(it.number) >= pages)
             && running.remove(&(of, to)).is_some()
     }
 }

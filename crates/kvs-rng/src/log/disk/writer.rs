@@ -190,7 +190,8 @@ impl Writer {
                 let next = rows::bucket_range(it.bucket.id, it.head.generation, None);
                 self.rows.delete_range(next).await?;
             }
-            if let Some((install, _)) = it.install.as_ref().filter(|(install, _)| install.page == 0)
+            if let Some((install, _)) =
+                it.install.as_ref().filter(|(install, _)| install.is_first())
             {
                 // The range has at most a few pages, or the snapshot would have waited for the purger.
                 let other = it.other_generation(install);

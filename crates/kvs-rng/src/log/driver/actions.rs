@@ -114,7 +114,7 @@ impl Driver {
             state.holder = None;
         }
         if let Some(install) = changes.install {
-            // A take-over by this node would fail, and would make the sender restart at page 0.
+            // A take-over by this node would fail, and would make the sender restart the snapshot.
             state.holder = (!install.last).then_some(state.core.log().promised.node);
             self.lag.note(bucket.id, false);
         }

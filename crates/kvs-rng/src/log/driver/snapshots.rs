@@ -8,9 +8,9 @@ use tokio::time::{Instant, timeout_at};
 use super::Driver;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::Stage;
+use crate::layout::{Level, Stage};
 use crate::log::bucket::{BucketLog, State};
-use crate::log::core::{Event, Message};
+use crate::log::core::{Event, Message, page_index};
 use crate::log::disk::Work;
 use crate::log::entry::{Epoch, Position};
 
@@ -32,7 +32,11 @@ impl Driver {
     ) {
         let PageRequest { to, position, page, .. } = asked;
         state.asked.insert(to, Instant::now());
-        if page == 0 && self.start_replay(bucket, state, to) {
+        let (is_first, is_separate) = (page_index(page) == 0, self.layouts.has_level(Level::V5));
+        if is_separate {
+            state.core.separate_transfers();
+        }
+        if is_first && self.start_replay(bucket, state, to) {
             return;
         }
         let has_begun = self.writer.fuzzy.has(bucket.id, to, position, page);
@@ -47,14 +51,21 @@ impl Driver {
             spawn(send);
             return;
         }
+        // A first page that is read again may end at another row, so an aborted transfer must not start again under its old number.
+        let is_repeated = is_first && is_separate && state.newest_transfer >= Some(page);
+        if is_first && is_separate && !is_repeated {
+            state.newest_transfer = Some(page);
+        }
         // The page reflects the commit index, so apply all committed entries first.
         self.checkpoint(bucket, state);
         let (driver, bucket) = (self.clone(), bucket.clone());
         self.write(Work::Then(
             bucket.id,
             Box::new(move || {
-                let backlog = |node| driver.outbox.backlog(node);
-                driver.writer.fuzzy.begin(&bucket, to, position, page, backlog);
+                if !is_repeated {
+                    let backlog = |node| driver.outbox.backlog(node);
+                    driver.writer.fuzzy.begin(&bucket, to, position, page, backlog);
+                }
                 spawn(send);
             }),
         ));
@@ -66,6 +77,13 @@ impl Driver {
         if is_throttled {
             self.wait_for_throttle(bucket, to).await;
         }
+        let give_up = || {
+            // Another transfer may have replaced this one during the wait.
+            let is_current = bucket.lock().core.is_sending(to, position, page);
+            if is_current {
+                self.step(bucket, Event::GivenUp { to });
+            }
+        };
         match self.writer.fuzzy.page(bucket, to, position, page).await {
             // The rows may have changed during the read.
             _ if bucket.is_dead() => {}
@@ -77,11 +95,11 @@ impl Driver {
                 let message = Message::Install { epoch, layout, position, page, last };
                 self.send(bucket, to, message, rows);
             }
-            Ok(None) => self.step(bucket, Event::GivenUp { to }),
+            Ok(None) => give_up(),
             Err(error) => {
                 tracing::warn!(node = %self.id, bucket = %bucket.id, %to, %error,
                     "could not read a snapshot page");
-                self.step(bucket, Event::GivenUp { to });
+                give_up();
             }
         }
     }

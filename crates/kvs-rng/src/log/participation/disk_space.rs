@@ -27,7 +27,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::identity::NodeId;
 use crate::log::bucket::BucketLog;
-use crate::log::core::{Event, Message, Voters};
+use crate::log::core::{Event, Message, Voters, page_index};
 use crate::log::disk::format;
 use crate::log::disk::writes::Writes;
 use crate::log::driver::Driver;
@@ -187,7 +187,9 @@ impl Driver {
             Message::Append { entries, commit, .. } if entries.iter().any(adds_data) => {
                 entries.last().is_some_and(|last| last.position.seq > *commit)
             }
-            Message::Install { page: 0, last: true, .. } if item.size() <= SMALL_SNAPSHOT_BYTES => {
+            Message::Install { page, last: true, .. }
+                if page_index(*page) == 0 && item.size() <= SMALL_SNAPSHOT_BYTES =>
+            {
                 return true;
             }
             Message::Install { .. } => false,

@@ -6,7 +6,7 @@ use kvs_core::Outcome;
 
 use crate::identity::{Incarnation, NodeId};
 use crate::log::core::world::{Value, node};
-use crate::log::core::{Action, Core, Durable, Event, Limits, Message, Voters};
+use crate::log::core::{Action, Core, Durable, Event, Limits, Message, Voters, page_index};
 
 struct Cluster {
     cores: BTreeMap<NodeId, Core<Value>>,
@@ -226,6 +226,39 @@ fn a_replica_that_missed_trimmed_entries_gets_a_snapshot() {
     assert!(cluster.core(2).serving().is_some());
     assert_eq!(cluster.core(3).log().tail(), cluster.core(2).log().tail());
     assert!(cluster.core(3).log().floor.seq >= 6);
+}
+
+#[test]
+fn a_delayed_page_does_not_continue_a_restarted_snapshot() {
+    let mut cluster = Cluster::owned();
+    cluster.cut = [node(3)].into();
+    cluster.submit(1, 1);
+    cluster.feed(1, Event::Trim);
+    let mut replica = cluster.cores.remove(&node(3)).unwrap();
+    let owner = cluster.cores.get_mut(&node(1)).unwrap();
+    owner.separate_transfers();
+    let mut next_page = |event| {
+        let mut actions = Vec::new();
+        owner.handle(event, &mut actions);
+        owner.handle(Event::Tick, &mut actions);
+        let page = actions.into_iter().find_map(|action| match action {
+            Action::Page { epoch, layout, position, page, .. } => {
+                let last = page_index(page) == 1;
+                Some(Message::Install { epoch, layout, position, page, last })
+            }
+            _ => None,
+        });
+        page.unwrap()
+    };
+
+    let Message::Install { epoch, position, page, .. } = next_page(Event::Tick) else { panic!() };
+    let message = Message::Installed { epoch, position, next: Some(page + 1) };
+    let delayed = next_page(Event::Message { from: node(3), message });
+    let restarted = next_page(Event::GivenUp { to: node(3) });
+    for message in [restarted, delayed] {
+        replica.handle(Event::Message { from: node(1), message }, &mut Vec::new());
+    }
+    assert!(replica.log().commit < position.seq, "it has installed pages of two transfers");
 }
 
 /// The commit index is persisted lazily, so a restarted node may have more committed entries than it knows of.

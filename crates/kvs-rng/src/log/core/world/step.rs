@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::identity::{Incarnation, NodeId};
-use crate::log::core::{Action, Core, Durable, Event, Install, Message, Role};
+use crate::log::core::{Action, Core, Durable, Event, Install, Message, Role, page_index};
 use crate::log::entry::Epoch;
 
 use super::node::Disk;
@@ -297,7 +297,7 @@ impl World {
                     let snapshot = changes.install.and_then(|it| self.snapshots.get(&it.position));
                     if let Some(Install { position, page, last }) = changes.install {
                         let before = self.before.get(&(epoch, position, page)).copied();
-                        self.history.stages(node.staged.filter(|_| page > 0), before);
+                        self.history.stages(node.staged.filter(|_| page_index(page) > 0), before);
                         node.staged = (!last).then_some(position);
                     }
                     node.view.apply(changes, snapshot);
@@ -359,7 +359,7 @@ impl World {
                 {
                     self.before.insert((epoch, position, page), before);
                 }
-                let last = page + 1 >= setting.pages;
+                let last = page_index(page) + 1 >= setting.pages;
                 let message = Message::Install { epoch, layout, position, page, last };
                 self.send(setting, Envelope { from: id, to, message });
             }
@@ -409,10 +409,14 @@ fn start(
     bound: Duration,
 ) -> Option<Node> {
     let voters = setting.stages.get(stage)?.clone();
-    let core = Core::new(id, incarnation, disk.log.clone(), voters)
+    let mut core = Core::new(id, incarnation, disk.log.clone(), voters)
         .with_rules(setting.rules)
         .with_limits(setting.limits)
         .bound_until(bound);
+    // With single pages, the numbers would only multiply the states.
+    if setting.pages > 1 {
+        core.separate_transfers();
+    }
     let (view, synced) = (disk.clone(), disk.clone());
     let unwritten = std::collections::VecDeque::new();
     Some(Node {
