@@ -100,6 +100,8 @@ impl Driver<'_> {
             && self.world.scenario.operations.contains(&Operation::Upgrade)
             && records_ms < time_ms;
         let found = replay.contents()?;
+        let journal = &self.world.shipping.journal;
+        journal.note_final_records(|key, value| expected.0.record_with(key, value).is_some());
         let vanished = self.vanished_records(&found);
         self.compare("the latest replay equals the ring", expected, &found, |name| {
             !(has_old_records && name.starts_with("record ") || vanished.contains(name))
@@ -269,7 +271,7 @@ impl Driver<'_> {
     /// read it from the only replica that had it, before that one lost its disk.
     pub(super) fn vanished_records(&self, (backup, _): &Snapshot) -> BTreeSet<String> {
         let of_clients = self.world.history.vanished_writes().into_iter();
-        let mut vanished = self.world.shipping.journal.unacknowledged_records();
+        let mut vanished = self.world.shipping.journal.vanished_records();
         vanished.extend(of_clients.map(|(key, id)| (key, id.map(value_of))));
         vanished.iter().filter_map(|(key, value)| backup.record_with(key, value.as_ref())).collect()
     }

@@ -35,6 +35,8 @@ pub(super) struct RecordWrite {
     result: Result<(), Outcome>,
     /// The true time and the fastest clock at the reply.
     replied_ms: Option<(u64, u64)>,
+    /// Whether the ring had this value when it was last compared with a replay.
+    is_final: bool,
 }
 
 impl Journal {
@@ -56,6 +58,7 @@ impl Journal {
                 begun_ms: begun_ms.map_or(0, |ms| ms.saturating_sub(SKEW_MAX_MS)),
                 result: Err(Outcome::Unknown),
                 replied_ms: None,
+                is_final: false,
             };
             self.records.lock().insert(id, write);
             let result = match value {
@@ -69,17 +72,27 @@ impl Journal {
         }
     }
 
-    /// Returns the keys and values of the writes with an unknown outcome that no acknowledged one has replaced.
-    pub(crate) fn unacknowledged_records(&self) -> Vec<(Key, Option<Vec<u8>>)> {
+    /// Returns the keys and values of the writes with an unknown outcome that no acknowledged one has replaced, and that the ring
+    /// doesn't [have](Self::note_final_records).
+    pub(crate) fn vanished_records(&self) -> Vec<(Key, Option<Vec<u8>>)> {
         let mut unknown = Vec::new();
-        for RecordWrite { key, value, result, .. } in self.records.lock().values() {
+        for RecordWrite { key, value, result, is_final, .. } in self.records.lock().values() {
             match result {
                 Ok(()) => unknown.retain(|(other, _)| other != key),
-                Err(Outcome::Unknown) => unknown.push((key.clone(), value.clone().map(Vec::from))),
-                Err(Outcome::NotApplied) => {}
+                Err(Outcome::Unknown) if !is_final => {
+                    unknown.push((key.clone(), value.clone().map(Vec::from)))
+                }
+                Err(_) => {}
             }
         }
         unknown
+    }
+
+    /// Notes the writes whose values the ring has when its clients have stopped.
+    pub(crate) fn note_final_records(&self, has: impl Fn(&Key, Option<&Vec<u8>>) -> bool) {
+        for write in self.records.lock().values_mut() {
+            write.is_final = has(&write.key, write.value.clone().map(Vec::from).as_ref());
+        }
     }
 
     /// Checks that each record has a value that it really had, and that no write from before `times.records_ms` has replaced.
