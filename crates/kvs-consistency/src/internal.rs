@@ -6,6 +6,7 @@ pub use crate::executor::split::{Home, KeyUse, Split, StepRunner, serve_steps};
 pub use crate::keyspace::{
     StoredReplies, check_listing, checked_listing, discard, remaining_names,
 };
+pub use crate::outbox::{Undelivered, deliver_left_behind};
 pub use crate::protocol::{BuildCommand, ReplyCommand};
 pub use crate::registry::check_header;
 pub use crate::reply_cache::ReplyCache;

@@ -75,7 +75,7 @@ impl Command {
 
     /// Returns whether an encoded command lists or counts names, without validating it.
     pub(crate) fn is_listing(bytes: &[u8]) -> bool {
-        matches!(bytes, [VERSION, 12 | 19, ..] | [VERSION, 29, 0, ..])
+        matches!(bytes, [VERSION, 12 | 19 | 30, ..] | [VERSION, 29, 0, ..])
     }
 
     /// Returns whether an encoded command is a [`Lease`](Self::Lease), without validating it.
@@ -97,6 +97,7 @@ impl Command {
             | Self::At { .. }
             | Self::Watch
             | Self::Names { .. }
+            | Self::Remnants { .. }
             | Self::Count { .. } => Access::ReadSnapshot,
             Self::Together(step) => write_unless(!step.is_last, Access::ReadSnapshot),
             Self::Several(batch) => write_unless(batch.is_query, Access::ReadSnapshot),
@@ -114,6 +115,7 @@ impl Command {
         match self {
             Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
             Self::Replies(_)
+            | Self::Remnants { .. }
             | Self::Key(KeyCommand::RedirectReply { .. })
             | Self::Build(BuildCommand::Retire { .. }) => Since::Level5,
             command => command.operation_since().unwrap_or(Since::FirstRelease),
@@ -154,6 +156,7 @@ impl Command {
                 | Self::Count { .. }
                 | Self::Flush
                 | Self::Replies(ReplyCommand::Names { .. })
+                | Self::Remnants { .. }
                 | Self::Build(BuildCommand::Fence { .. })
         )
     }

@@ -20,6 +20,7 @@ use tokio::task::coop::consume_budget;
 use crate::changelog;
 use crate::events::{Recorder, publish_after};
 use crate::expiry_timers;
+use crate::outbox;
 use crate::protocol::{BuildCommand, ReplyCommand};
 use crate::registry::{Command, Failure, remnants};
 use crate::reply::{Answer, StoredReply, digest};
@@ -343,6 +344,10 @@ async fn with_store(
         Command::Replies(ReplyCommand::Names { ref prefix, ref place }) => {
             command.check_level(store, &name)?;
             Answer::value(Box::pin(ReplyCommand::list(store, &prefix.0, place, options)).await?)
+        }
+        Command::Remnants { ref place } => {
+            command.check_level(store, &name)?;
+            Answer::value(Box::pin(outbox::list_remnants(store, place, options)).await?)
         }
         Command::Count { place } => {
             let (database, limit) = (Database::of(&name), page_items(PAGE_ITEMS_MAX));

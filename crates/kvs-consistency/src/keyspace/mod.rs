@@ -9,5 +9,6 @@ mod reply_loader;
 
 pub use discard::discard;
 pub use dump::EntityLoader;
+pub(crate) use list::{ANY, walk};
 pub use list::{check_listing, checked_listing, remaining_names};
 pub use replies::StoredReplies;

@@ -2,7 +2,9 @@
 //!
 //! A move of database 0 pulls the keys that a request names, but no request names such a feed. So the courier reads the
 //! phase of the move itself, and delivers nothing until both the entity and its feed have moved. A deleted entity
-//! doesn't move, so its entries follow their feed.
+//! doesn't move, so its entries [follow their feed](left_behind).
+
+mod left_behind;
 
 use std::sync::Arc;
 
@@ -23,6 +25,9 @@ use crate::execute;
 use crate::redis_settings::{MovePhase, RedisSettings};
 use crate::registry::{Command, DataType, Failure, FeedItem, FeedPage};
 use crate::reply::Answer;
+
+pub(crate) use left_behind::list_remnants;
+pub use left_behind::{Undelivered, deliver_left_behind};
 
 /// An entry whose id is up to a day ahead of the feed's clock waits for that clock. With a new id it could be added twice, because
 /// the feed accepts a delayed attempt with the old one once its clock catches up.
@@ -51,26 +56,6 @@ impl Sender for LocalSender<'_> {
         options: &CallOptions,
     ) -> Result<Answer, Failure> {
         execute::run(self.0, name.clone(), &command, options, self.1).await
-    }
-}
-
-/// The sender for an entity that a move of database 0 has left behind. All other names are in the move's target.
-struct AfterMove<'a> {
-    sender: &'a dyn Sender,
-    entity: &'a [u8],
-    target: Database,
-}
-
-#[async_trait]
-impl Sender for AfterMove<'_> {
-    async fn send(
-        &self,
-        name: &Arc<[u8]>,
-        command: Command,
-        options: &CallOptions,
-    ) -> Result<Answer, Failure> {
-        let moved = (**name != *self.entity).then(|| Arc::from(self.target.qualify(name)));
-        self.sender.send(moved.as_ref().unwrap_or(name), command, options).await
     }
 }
 
@@ -130,8 +115,7 @@ impl Courier {
         if Database::of(name).is_zero() && store.cluster().admit(name, usage, None).is_err() {
             let RedisSettings { database: target, phase, .. } = redis_settings(sender).await?;
             if phase == MovePhase::Idle && !target.is_zero() {
-                let sender = AfterMove { sender, entity: name, target };
-                return deliver(&sender, name, data_type, &options, false).await.map(drop);
+                return left_behind::deliver(sender, name, data_type, target).await;
             }
         }
         // A move that starts now leaves an entry in database 0 behind, so its receipt needs another check.

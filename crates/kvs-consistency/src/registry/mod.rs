@@ -130,6 +130,12 @@ registry! {
     Build(BuildCommand),
     /// Lists, dumps or restores stored replies.
     Replies(ReplyCommand),
+    /// Returns a page of the deleted or expired entities of database 0 that have undelivered feed entries, as
+    /// [`Names`](kvs_core::entity::Names). It needs feature level 5.
+    Remnants {
+        /// The cursor to start from.
+        place: Place,
+    },
 }
 
 /// Returns the name of every data type, as stored in entity headers.

@@ -114,7 +114,11 @@ impl Entities for DatabaseView {
                 Box::pin(self.list(&name, command, options)).await
             }
             // These would reach keys outside the database.
-            Command::Flush | Command::Several(_) | Command::Together(_) | Command::Lease(_) => {
+            Command::Flush
+            | Command::Several(_)
+            | Command::Together(_)
+            | Command::Lease(_)
+            | Command::Remnants { .. } => {
                 Err(DbaError::Unsupported { operation: "this command", on: "in databases 1 to 15" })
             }
             _ => self.store.run(&name, self.qualify(command), options).await,

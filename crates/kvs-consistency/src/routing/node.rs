@@ -398,13 +398,19 @@ impl Entities for NodeEntities {
                 let listing = move |prefix, place| Command::Names { prefix, place, limit };
                 return Box::pin(self.names(prefix, place, listing, options)).await;
             }
-            Command::Replies(_) if !self.store.cluster().supports(name, Since::Level5) => {
+            Command::Replies(_) | Command::Remnants { .. }
+                if !self.store.cluster().supports(name, Since::Level5) =>
+            {
                 return Err(needs_upgrade());
             }
             Command::Replies(ReplyCommand::Names { prefix, place }) => {
                 let listing =
                     |prefix, place| Command::Replies(ReplyCommand::Names { prefix, place });
                 return Box::pin(self.names(prefix, place, listing, options)).await;
+            }
+            Command::Remnants { place } => {
+                let listing = |_, place| Command::Remnants { place };
+                return Box::pin(self.names(Bytes(Vec::new()), place, listing, options)).await;
             }
             Command::Count { place } => return Box::pin(self.count(place, options)).await,
             Command::Lease(command) => return Box::pin(self.lease(name, command, options)).await,

@@ -28,7 +28,10 @@ pub(crate) fn has_placeholder_name(request: &[Vec<u8>]) -> bool {
     let [_, name, command, ..] = request else { return false };
     let (key, decode) = (Database::split(name).1, || Command::from_bytes(command));
     if key == LISTING_NAME {
-        return matches!(decode(), Ok(Command::Names { .. } | Command::Count { .. }));
+        return matches!(
+            decode(),
+            Ok(Command::Names { .. } | Command::Count { .. } | Command::Remnants { .. })
+        );
     }
     PROBED_NAMES.contains(&key)
         && matches!(decode(), Ok(Command::Key(KeyCommand::Lifetime { kind: None })))
@@ -158,7 +161,9 @@ fn check_part(
     let database = Database::of(stored);
     let right = if part.is_query() { Right::Read } else { Right::Write };
     match part {
-        Command::Names { .. } | Command::Flush | Command::Ledger(_) => user.check_admin()?,
+        Command::Names { .. } | Command::Remnants { .. } | Command::Flush | Command::Ledger(_) => {
+            user.check_admin()?
+        }
         // A name has the replies of all users.
         Command::Replies(_) => user.check_admin()?,
         Command::Count { .. } => return Ok(user.check_all_keys(Right::Read, database)?),

@@ -198,6 +198,23 @@ async fn the_closing_of_a_deleted_board_follows_its_feed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn database_0_reopens_only_after_the_closings_of_deleted_boards_have_left() {
+    let ring = Ring::start::<3>().await;
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    raw.prepare("SET prizes x").await;
+    raw.prepare("BOARD.DECLARE cup COLUMNS points PERIODS season CLOSINGS prizes").await;
+    raw.prepare("MULTI; BOARD.CLOSE cup 1; DEL cup; EXEC").await;
+    move_keys(&ring.ports[0]).await;
+    let refusal = raw.run("RING.DATABASE 1").await;
+    assert!(refusal.contains("'cup'") && refusal.contains("prizes"), "{refusal}");
+
+    raw.prepare("DEL prizes; RING.DATABASE 1").await;
+    assert_eq!(raw.run("FEED.LEN prizes").await, ":1\r\n");
+    assert_eq!(left_behind(&ring).await, [""; 0]);
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_flush_deletes_undelivered_closings() {
     let ring = Ring::start::<1>().await;
     let mut raw = Raw::connect(&ring.ports[0]).await;

@@ -24,8 +24,8 @@ pub use kvs_collections::string::StringCommand;
 pub use kvs_collections::zset::ZSetCommand;
 pub use kvs_consistency::internal::{
     Build, Fence, Home, KeyUse, ReplyCache, Sorted, Sorter, Split, StepRunner, StoredReplies,
-    check_listing, checked_listing, discard, for_job, into_waves, remaining_names, serve_steps,
-    without_database_prefixes,
+    Undelivered, check_listing, checked_listing, deliver_left_behind, discard, for_job, into_waves,
+    remaining_names, serve_steps, without_database_prefixes,
 };
 pub use kvs_consistency::{KeyCommand, MovePhase, RedisSettings, WholeCommand};
 pub use kvs_core::RowRef;

@@ -52,13 +52,14 @@ impl StoredSettings {
         RedisSettings { notifications, ..self.ports }.encode()
     }
 
-    pub(crate) async fn read(kvs: &Kvs) -> Result<Self> {
+    /// Reads the register.
+    pub async fn read(kvs: &Kvs) -> Result<Self> {
         let register = kvs.entities().all_databases().register::<Raw>(RedisSettings::NAME);
         Self::decode(register.get().await?.as_ref())
     }
 
     /// Returns the state of database 0. An older release changes the other settings without updating `access`.
-    fn state(self) -> DatabaseState {
+    pub fn state(self) -> DatabaseState {
         let RedisSettings { database: to, phase, .. } = self.ports;
         if self.access == Access::Open || to.is_zero() {
             DatabaseState::Open

@@ -20,6 +20,14 @@ fn table_commands_have_a_stable_encoding() {
 }
 
 #[test]
+fn the_listing_of_remnants_has_a_stable_encoding() {
+    let (command, bytes) = (Command::Remnants { place: Place::part(3) }, [1, 30, 3, 0]);
+    assert_eq!(command.to_bytes().unwrap(), bytes);
+    assert!(Command::is_listing(&bytes) && command.is_query());
+    assert_eq!(command.since(), Since::Level5);
+}
+
+#[test]
 fn the_winners_of_a_board_have_a_stable_encoding() {
     let change = board::Alteration::default().keep(7);
     let alter = BoardCommand::AlterWinners(Box::new((change, change.league, 3)));

@@ -15,11 +15,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use kvs::cluster::{DatabaseState, Level};
 use kvs::entities::Executor;
 use kvs::env::{Background, Backoff};
 use kvs::internal::jobs::{MovePort, Mover};
 use kvs::internal::states::{self, Access, StoredSettings};
-use kvs::internal::{MovePhase, RedisSettings, StoredReplies, discard, remaining_names};
+use kvs::internal::{
+    MovePhase, RedisSettings, StoredReplies, Undelivered, deliver_left_behind, discard,
+    remaining_names,
+};
 use kvs::limits::{PARTITION_BYTES_MAX, check_partition};
 use kvs::{Database, DbaError, Files, Outcome};
 use kvs_frontend::access::is_internal;
@@ -77,11 +81,26 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
     if database != server.database_0() && uses_database_0_or(&server.kvs, database).await? {
         return refuse("an import is unfinished", "Let it finish, or run `kvs import --finish`");
     }
+    // Once database 0 is open again, the undelivered closings of deleted boards would create a second feed there.
+    let state = StoredSettings::read(&server.kvs).await?.state();
+    if !moves
+        && server.kvs.node().is_some_and(|node| node.has_level(Level::V5))
+        && let DatabaseState::Moved { to } = state
+        && let Some(Undelivered { name, error }) =
+            deliver_left_behind(server.kvs.entities(), to).await?
+    {
+        let name = shown(&name);
+        return Err(ErrorReply::new(format!(
+            "ERR database 0 stays closed, because a feed in database {to} refuses the closings of the deleted board '{name}': {error}. Fix that, and retry"
+        )));
+    }
     let has_keys =
         moves && remaining_names(server.database(database), b"").try_next().await?.is_some();
     let edit = |stored: &mut StoredSettings| {
+        // If a move has just finished, its closings haven't been delivered above.
+        let has_just_moved = stored.access == Access::Moved && stored.state() != state;
         let settings = &mut stored.ports;
-        if settings.phase != MovePhase::Idle {
+        if settings.phase != MovePhase::Idle || has_just_moved {
             let is_same = settings.database == database;
             return if is_same {
                 Ok(())
