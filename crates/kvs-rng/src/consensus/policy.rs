@@ -106,7 +106,7 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
         chosen.remove(&silent);
     }
     // Grow only to an odd number, which may include a leaving voter, but don't shrink an existing even set.
-    let leaving_voter = voters.intersection(&leaving).next();
+    let leaving_voter = voters.intersection(&leaving).min_by_key(|id| !(view.responsive)(**id));
     let reachable = wanted.min(chosen.len() + fit.len());
     let goal = if reachable % 2 == 1 || leaving_voter.is_some() {
         reachable
