@@ -137,8 +137,8 @@ pub(crate) struct State {
     pub(crate) unlogged: Unlogged,
     /// The nodes with an outstanding request, and when it was sent.
     pub(crate) asked: BTreeMap<NodeId, Instant>,
-    /// The highest first page of a snapshot that was started at feature level 5.
-    pub(crate) newest_transfer: Option<u64>,
+    /// The highest first page of a snapshot that the writer was asked to start.
+    pub(crate) newest_transfer: u64,
     /// The usual round trip of the replicas that were last asked to confirm a read.
     pub(crate) round_trip: Duration,
     /// Set while the node's sweep visits the bucket.
@@ -204,7 +204,7 @@ impl BucketLog {
             announced_floor: 0,
             unlogged: Unlogged::default(),
             asked: BTreeMap::new(),
-            newest_transfer: None,
+            newest_transfer: 0,
             round_trip: Duration::ZERO,
             timer: None,
             holder: None,

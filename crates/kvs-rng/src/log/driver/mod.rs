@@ -44,7 +44,7 @@ use super::stamps::Stamps;
 use super::{Start, error};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::{Layout, Stage};
+use crate::layout::{Layout, Level, Stage};
 use crate::peers::{Layouts, Peers};
 use crate::rare_cell::RareCell;
 use crate::throttle::Throttle;
@@ -291,7 +291,7 @@ impl Driver {
         if bucket.is_dead() {
             return;
         }
-        self.tell_time(state);
+        self.prepare_core(state);
         let mut next = Some(event);
         while let Some(event) = next.take() {
             let mut actions = Vec::new();
@@ -340,7 +340,7 @@ impl Driver {
         if bucket.is_dead() {
             return;
         }
-        self.tell_time(state);
+        self.prepare_core(state);
         let mut actions = Vec::new();
         method(&mut state.core, &mut actions);
         if let Err(violation) = state.core.check() {
@@ -353,7 +353,11 @@ impl Driver {
         self.arm_timer(bucket, state);
     }
 
-    fn tell_time(&self, state: &mut State) {
+    /// Tells the core the feature level and the time.
+    fn prepare_core(&self, state: &mut State) {
+        if self.layouts.has_level(Level::V5) {
+            state.core.separate_transfers();
+        }
         if let Some(now) = self.buckets.leases.now() {
             state.core.handle(Event::Time(now), &mut Vec::new());
         }

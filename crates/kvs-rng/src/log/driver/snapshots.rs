@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 use super::Driver;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::{Level, Stage};
+use crate::layout::Stage;
 use crate::log::bucket::{BucketLog, State};
 use crate::log::core::{Event, Message, page_index};
 use crate::log::disk::Work;
@@ -32,10 +32,7 @@ impl Driver {
     ) {
         let PageRequest { to, position, page, .. } = asked;
         state.asked.insert(to, Instant::now());
-        let (is_first, is_separate) = (page_index(page) == 0, self.layouts.has_level(Level::V5));
-        if is_separate {
-            state.core.separate_transfers();
-        }
+        let is_first = page_index(page) == 0;
         if is_first && self.start_replay(bucket, state, to) {
             return;
         }
@@ -47,14 +44,16 @@ impl Driver {
         }
         let (driver, log) = (self.clone(), bucket.clone());
         let send = async move { driver.send_begun_page(&log, asked).await };
-        if has_begun || has_moved {
+        // A first page that is read again may end at another row, so a transfer starts only once under its number. A repeated
+        // request only waits for the writer, which may not have started that transfer yet.
+        let has_own_range = is_first && page > 0;
+        let is_repeated = has_own_range && page <= state.newest_transfer;
+        if has_begun || has_moved && !is_repeated {
             spawn(send);
             return;
         }
-        // A first page that is read again may end at another row, so an aborted transfer must not start again under its old number.
-        let is_repeated = is_first && is_separate && state.newest_transfer >= Some(page);
-        if is_first && is_separate && !is_repeated {
-            state.newest_transfer = Some(page);
+        if has_own_range && !is_repeated {
+            state.newest_transfer = page;
         }
         // The page reflects the commit index, so apply all committed entries first.
         self.checkpoint(bucket, state);
@@ -79,9 +78,9 @@ impl Driver {
         }
         let give_up = || {
             // Another transfer may have replaced this one during the wait.
-            let is_current = bucket.lock().core.is_sending(to, position, page);
-            if is_current {
-                self.step(bucket, Event::GivenUp { to });
+            let mut state = bucket.lock();
+            if state.core.is_sending(to, position, page) {
+                self.step_locked(bucket, &mut state, Event::GivenUp { to }, Vec::new());
             }
         };
         match self.writer.fuzzy.page(bucket, to, position, page).await {
