@@ -206,7 +206,7 @@ async fn database_0_reopens_only_after_the_closings_of_deleted_boards_have_left(
     raw.prepare("MULTI; BOARD.CLOSE cup 1; DEL cup; EXEC").await;
     move_keys(&ring.ports[0]).await;
     let refusal = raw.run("RING.DATABASE 1").await;
-    assert!(refusal.contains("'cup'") && refusal.contains("prizes"), "{refusal}");
+    assert!(refusal.contains("'cup'") && refusal.contains(": \"prizes\""), "{refusal}");
 
     raw.prepare("DEL prizes; RING.DATABASE 1").await;
     assert_eq!(raw.run("FEED.LEN prizes").await, ":1\r\n");

@@ -22,7 +22,7 @@ use kvs::internal::jobs::{MovePort, Mover};
 use kvs::internal::states::{self, Access, StoredSettings};
 use kvs::internal::{
     MovePhase, RedisSettings, StoredReplies, Undelivered, deliver_left_behind, discard,
-    remaining_names,
+    remaining_names, without_database_prefixes,
 };
 use kvs::limits::{PARTITION_BYTES_MAX, check_partition};
 use kvs::{Database, DbaError, Files, Outcome};
@@ -89,7 +89,7 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
         && let Some(Undelivered { name, error }) =
             deliver_left_behind(server.kvs.entities(), to).await?
     {
-        let name = shown(&name);
+        let (name, error) = (shown(&name), without_database_prefixes(error.to_string()));
         return Err(ErrorReply::new(format!(
             "ERR database 0 stays closed, because a feed in database {to} refuses the closings of the deleted board '{name}': {error}. Fix that, and retry"
         )));
