@@ -28,8 +28,8 @@ use tokio::task::yield_now;
 
 use crate::execute;
 use crate::expiry_timers;
-use crate::outbox::{self, Courier};
-use crate::registry::{Command, DataType, Failure};
+use crate::outbox::Courier;
+use crate::registry::{Command, DataType, Failure, remnants};
 use crate::scheduler;
 use crate::timers;
 
@@ -209,7 +209,7 @@ pub(crate) async fn step(
         }
         let with_outbox = match data_type {
             Some(data_type) => data_type.due_ms.map(|_| data_type),
-            None => outbox::type_at(store, &name).await.ok().flatten(),
+            None => remnants::type_at(store, &name).await.ok().flatten(),
         };
         if let Some(data_type) = with_outbox
             && courier.visit(store, &name, data_type, env).await.is_ok()

@@ -4,9 +4,9 @@ pub use crate::bulk::{Build, Fence, Sorted, Sorter, load_remnant};
 pub use crate::executor::database::for_job;
 pub use crate::executor::split::{Home, KeyUse, Split, StepRunner, serve_steps};
 pub use crate::keyspace::{
-    StoredReplies, check_listing, checked_listing, discard, remaining_names,
+    StoredReplies, Undelivered, check_listing, checked_listing, deliver_left_behind, discard,
+    remaining_names,
 };
-pub use crate::outbox::{Undelivered, deliver_left_behind};
 pub use crate::protocol::{BuildCommand, ReplyCommand};
 pub use crate::registry::check_header;
 pub use crate::reply_cache::ReplyCache;

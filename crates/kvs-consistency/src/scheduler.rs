@@ -21,7 +21,8 @@ use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 
 use crate::expiry_timers::{self, Due};
-use crate::outbox::{self, Courier};
+use crate::outbox::Courier;
+use crate::registry::remnants;
 use crate::timers::{KEY_BYTES, reset};
 
 /// The pause between two checks.
@@ -246,7 +247,7 @@ impl<'a> Check<'a> {
     async fn run_outbox(&self, log: &Arc<[u8]>, key: Vec<u8>, name: Arc<[u8]>) -> Result<()> {
         let (_slot, store, mut earliest_ms) = (self.slots.acquire().await, self.store, 0);
         if store.change_logs().log_of(&name).as_ref() == Some(log)
-            && let Some(data_type) = outbox::type_at(store, &name).await?
+            && let Some(data_type) = remnants::type_at(store, &name).await?
             && let Err(failure) = self.courier.visit(store, &name, data_type, self.env).await
         {
             if !failure.is_refusal() {

@@ -223,7 +223,7 @@ pub(super) const COMMANDS: &[Layer] = &[
     module(
         "keyspace",
         "listing, dump and restore of keys of any type",
-        &["protocol", "registry", "reply", "command", "executor"],
+        &["protocol", "registry", "reply", "command", "outbox", "executor"],
     ),
     module(
         "handles",

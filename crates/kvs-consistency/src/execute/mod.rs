@@ -20,7 +20,6 @@ use tokio::task::coop::consume_budget;
 use crate::changelog;
 use crate::events::{Recorder, publish_after};
 use crate::expiry_timers;
-use crate::outbox;
 use crate::protocol::{BuildCommand, ReplyCommand};
 use crate::registry::{Command, Failure, remnants};
 use crate::reply::{Answer, StoredReply, digest};
@@ -347,7 +346,7 @@ async fn with_store(
         }
         Command::Remnants { ref place } => {
             command.check_level(store, &name)?;
-            Answer::value(Box::pin(outbox::list_remnants(store, place, options)).await?)
+            Answer::value(Box::pin(remnants::list(store, place, options)).await?)
         }
         Command::Count { place } => {
             let (database, limit) = (Database::of(&name), page_items(PAGE_ITEMS_MAX));

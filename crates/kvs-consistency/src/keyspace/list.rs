@@ -15,7 +15,7 @@ use crate::executor::Executor;
 use crate::registry::{Command, NO_PART};
 
 /// The name that listing commands are addressed to. The entity need not exist.
-pub(crate) const ANY: &[u8] = b"names";
+pub(super) const ANY: &[u8] = b"names";
 /// The number of names per request.
 const PAGE: u32 = 1_024;
 /// The maximum number of buckets that are queried concurrently.
@@ -150,7 +150,7 @@ pub async fn check_listing(entities: &Executor, prefix: &[u8], is_empty: bool) -
 
 /// Streams the items of all pages of a listing. `fetch` returns the page at a cursor, and the next cursor. While buckets fit in
 /// one page, several are queried concurrently.
-pub(crate) fn walk<T, F>(
+pub(super) fn walk<T, F>(
     fetch: impl Fn(Place) -> F + Send + Sync + 'static,
 ) -> BoxStream<'static, T>
 where

@@ -3,12 +3,13 @@
 mod compare;
 mod discard;
 mod dump;
+mod left_behind;
 mod list;
 mod replies;
 mod reply_loader;
 
 pub use discard::discard;
 pub use dump::EntityLoader;
-pub(crate) use list::{ANY, walk};
+pub use left_behind::{Undelivered, deliver_left_behind};
 pub use list::{check_listing, checked_listing, remaining_names};
 pub use replies::StoredReplies;

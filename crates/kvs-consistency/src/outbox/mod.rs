@@ -2,21 +2,18 @@
 //!
 //! A move of database 0 pulls the keys that a request names, but no request names such a feed. So the courier reads the
 //! phase of the move itself, and delivers nothing until both the entity and its feed have moved. A deleted entity
-//! doesn't move, so its entries [follow their feed](left_behind).
-
-mod left_behind;
+//! doesn't move, so its entries follow their feed.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::codec::{Bytes, Raw};
+use kvs_core::entity::Scope;
 use kvs_core::entity::capability::Usage;
 use kvs_core::entity::header::LOADING;
 use kvs_core::entity::operation::LifecycleStep;
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
-use kvs_core::entity::{Rows, Scope};
 use kvs_core::env::Env;
-use kvs_core::internal::remnant::Remnant;
 use kvs_core::internal::simulated::Safeguard;
 use kvs_core::{CallOptions, CommandId, Database, DbaError, EntityStore, Outcome};
 use tokio::task::yield_now;
@@ -25,9 +22,6 @@ use crate::execute;
 use crate::redis_settings::{MovePhase, RedisSettings};
 use crate::registry::{Command, DataType, Failure, FeedItem, FeedPage};
 use crate::reply::Answer;
-
-pub(crate) use left_behind::list_remnants;
-pub use left_behind::{Undelivered, deliver_left_behind};
 
 /// An entry whose id is up to a day ahead of the feed's clock waits for that clock. With a new id it could be added twice, because
 /// the feed accepts a delayed attempt with the old one once its clock catches up.
@@ -59,16 +53,35 @@ impl Sender for LocalSender<'_> {
     }
 }
 
-/// Returns the type whose outbox a name has: that of its entity, or of one that was deleted or has expired.
-pub(crate) async fn type_at(
-    store: &dyn EntityStore,
-    name: &[u8],
-) -> kvs_core::Result<Option<&'static DataType>> {
-    let rows = Rows::new(store.rows(), name);
-    if let Some(data_type) = rows.header().await?.as_deref().and_then(DataType::with_outbox) {
-        return Ok(Some(data_type));
+/// Sends the commands for all names but `entity` to the move's target.
+struct AfterMove<'a> {
+    sender: &'a dyn Sender,
+    entity: &'a [u8],
+    target: Database,
+}
+
+#[async_trait]
+impl Sender for AfterMove<'_> {
+    async fn send(
+        &self,
+        name: &Arc<[u8]>,
+        command: Command,
+        options: &CallOptions,
+    ) -> Result<Answer, Failure> {
+        let moved = (**name != *self.entity).then(|| Arc::from(self.target.qualify(name)));
+        self.sender.send(moved.as_ref().unwrap_or(name), command, options).await
     }
-    Ok(Remnant::all(&rows).await?.iter().find_map(|it| DataType::with_outbox(&it.header.0)))
+}
+
+/// Empties the outbox of the entity `name` in database 0 into its feeds in `target`.
+pub(crate) async fn deliver_after_move(
+    sender: &dyn Sender,
+    name: &Arc<[u8]>,
+    data_type: &DataType,
+    target: Database,
+) -> Result<(), Failure> {
+    let sender = AfterMove { sender, entity: name, target };
+    deliver(&sender, name, data_type, &CallOptions::default(), false).await.map(drop)
 }
 
 /// Empties the outboxes that are due, and those that the garbage collector's walk finds.
@@ -115,7 +128,7 @@ impl Courier {
         if Database::of(name).is_zero() && store.cluster().admit(name, usage, None).is_err() {
             let RedisSettings { database: target, phase, .. } = redis_settings(sender).await?;
             if phase == MovePhase::Idle && !target.is_zero() {
-                return left_behind::deliver(sender, name, data_type, target).await;
+                return deliver_after_move(sender, name, data_type, target).await;
             }
         }
         // A move that starts now leaves an entry in database 0 behind, so its receipt needs another check.

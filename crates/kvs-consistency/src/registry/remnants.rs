@@ -1,13 +1,16 @@
-//! Writes the [remnants](kvs_core::internal::remnant) of entities that have an outbox.
+//! Writes and finds the [remnants](kvs_core::internal::remnant) of entities that have an outbox.
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::Since;
-use kvs_core::entity::{Rows, header};
+use kvs_core::entity::{EntityName, Names, Place, Rows, header};
 use kvs_core::env::Clock;
 use kvs_core::internal::remnant::Remnant;
-use kvs_core::{Batch, EntityStore, Op, Result};
+use kvs_core::{Batch, CallOptions, Database, EntityStore, Op, Result};
 
 use super::DataType;
+
+/// The number of entities that one page of a listing examines.
+const PAGE_NAMES: usize = 256;
 
 /// Returns the remnant of the entity with this header, if it has an entry for its feed by the time `removed_ms`.
 fn remnant(header: &[u8], removed_ms: u64) -> Result<Option<Remnant>> {
@@ -75,4 +78,35 @@ pub(crate) async fn update(store: &dyn EntityStore, name: &[u8], writes: &mut Ba
         writes.push(Op::Delete { clustering: key });
     }
     Ok(())
+}
+
+/// Returns the type whose outbox a name has: that of its entity, or of one that was deleted or has expired.
+pub(crate) async fn type_at(
+    store: &dyn EntityStore,
+    name: &[u8],
+) -> Result<Option<&'static DataType>> {
+    let rows = Rows::new(store.rows(), name);
+    if let Some(data_type) = rows.header().await?.as_deref().and_then(DataType::with_outbox) {
+        return Ok(Some(data_type));
+    }
+    Ok(Remnant::all(&rows).await?.iter().find_map(|it| DataType::with_outbox(&it.header.0)))
+}
+
+/// Runs [`Command::Remnants`](super::Command::Remnants).
+pub(crate) async fn list(
+    store: &dyn EntityStore,
+    place: &Place,
+    options: &CallOptions,
+) -> Result<Names> {
+    let page = store.catalog().partitions(b"", place, PAGE_NAMES, options).await?;
+    let mut names = Vec::new();
+    for EntityName { name, kind } in page.names {
+        if kind.is_empty()
+            && Database::of(&name).is_zero()
+            && let Some(data_type) = type_at(store, &name).await?
+        {
+            names.push(EntityName { name, kind: data_type.name.to_owned() });
+        }
+    }
+    Ok(Names { names, next: page.next.map(Place::skip_databases), ..page })
 }
