@@ -98,9 +98,11 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
         moves && remaining_names(server.database(database), b"").try_next().await?.is_some();
     let edit = |stored: &mut StoredSettings| {
         // If a move has just finished, its closings haven't been delivered above.
-        let has_just_moved = stored.access == Access::Moved && stored.state() != state;
+        if !moves && stored.access == Access::Moved && stored.state() != state {
+            return refuse("the keys have only just moved", "Repeat the command");
+        }
         let settings = &mut stored.ports;
-        if settings.phase != MovePhase::Idle || has_just_moved {
+        if settings.phase != MovePhase::Idle {
             let is_same = settings.database == database;
             return if is_same {
                 Ok(())
