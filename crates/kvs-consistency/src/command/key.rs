@@ -79,21 +79,21 @@ impl KeyCommand {
                 ));
             }
             Self::FindReply { request } => match idempotency::find(&rows, &request).await? {
-                // After the window, the reply that a redirection points to may be gone.
                 Some(reply)
                     if reply != redirection()
                         || idempotency::is_current(&rows, &request, now_ms).await? =>
                 {
                     Answer::from_bytes(reply)
                 }
-                _ => Answer::value(FoundReply::Absent),
+                Some(_) => Answer::value(FoundReply::PerhapsElsewhere),
+                None => Answer::value(FoundReply::Absent),
             },
             Self::StoreReply { request, reply: None } => {
                 let absent = Answer::value(FoundReply::Absent).into_bytes();
                 Answer::value(idempotency::store_new(&rows, &request, &absent, now_ms).await?)
             }
             Self::RedirectReply { request } => Answer::value(
-                idempotency::store_new(&rows, &request, &redirection(), now_ms).await?,
+                idempotency::store_first(&rows, &request, &redirection(), now_ms).await?,
             ),
             Self::StoreReply { request, reply } => {
                 let reply = Answer::value(reply).into_bytes();

@@ -81,16 +81,17 @@ impl Executor {
         names: &BTreeSet<Vec<u8>>,
         request: &IdempotentRequest,
     ) -> Result<Option<Vec<u8>>> {
-        let Some(first) = names.first() else { return Ok(None) };
+        let mut redirected_by = None;
         for name in names {
             let query = Command::Key(KeyCommand::FindReply { request: request.clone() });
             match self.entity(name.clone()).run(query).await? {
                 FoundReply::Here(Bytes(reply)) => return Ok(Some(reply)),
-                FoundReply::Absent if name == first => return Ok(None),
-                FoundReply::Absent | FoundReply::Elsewhere => {}
+                FoundReply::Absent if Some(name) == names.first() => break,
+                FoundReply::Elsewhere => redirected_by = redirected_by.or(Some(name)),
+                FoundReply::Absent | FoundReply::PerhapsElsewhere => {}
             }
         }
-        Err(partly_restored(first))
+        redirected_by.map_or(Ok(None), |name| Err(partly_restored(name)))
     }
 }
 

@@ -70,7 +70,8 @@ struct Group {
 }
 
 impl Group {
-    /// Returns the group's part, still without steps. If it has the transaction's `lowest` name, that redirects retries to home.
+    /// Returns the group's part, still without steps. The claim on the transaction's `lowest` name refuses a retry, and
+    /// redirects the search for the reply to home. At home, the reply replaces the claim.
     fn part(&self, once: Option<&IdempotentRequest>, lowest: Option<&Vec<u8>>) -> Part {
         let claim = |name, request: &IdempotentRequest| match Some(name) == lowest {
             true => KeyCommand::RedirectReply { request: request.clone() },
@@ -195,7 +196,7 @@ impl Split {
             others.push(Part { port, steps, ..group.part(once, lowest) });
         }
         let (home, is_contended) =
-            (self.home.part(once, None), self.others.iter().any(|it| it.is_hot));
+            (self.home.part(once, lowest), self.others.iter().any(|it| it.is_hot));
         let names = names_of(&home.names);
         let beginning = Box::pin(node.begin_home_last(
             Parts {

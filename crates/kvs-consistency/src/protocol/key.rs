@@ -57,7 +57,7 @@ pub enum KeyCommand {
     StoreReply {
         /// See [`FindReply`](Self::FindReply).
         request: IdempotentRequest,
-        /// The reply, or `None` if another entity of the transaction has it. `None` is refused if this entity has the key already.
+        /// The reply, or `None` if another entity of the transaction has it. `None` is refused if the key is unexpired here.
         reply: Option<Bytes>,
     },
     /// Returns the entity's optional [`Shapes`](kvs_core::codec::Shapes).
@@ -70,6 +70,7 @@ pub enum KeyCommand {
     /// Returns `()`. Needs feature level 3, so it tells a client whether the ring has reached that.
     CheckLevel3,
     /// Like [`StoreReply`](Self::StoreReply) without a reply, but for the lowest name. It tells a retry to look at the other names.
+    /// It is refused if this entity has the key already, even an expired one.
     RedirectReply {
         /// See [`FindReply`](Self::FindReply).
         request: IdempotentRequest,
@@ -83,6 +84,8 @@ pub(crate) enum FoundReply {
     Here(Bytes),
     /// See [`KeyCommand::RedirectReply`].
     Elsewhere,
+    /// A redirection whose window has passed. The garbage collector may have deleted the reply.
+    PerhapsElsewhere,
 }
 
 impl KeyCommand {

@@ -104,6 +104,22 @@ async fn keys_last_for_their_window_whatever_happens_to_the_entity() {
 }
 
 #[tokio::test]
+async fn a_redirection_without_its_reply_is_an_error_until_its_window_has_passed() {
+    let (env, clock) = Env::manual(1_000, 7);
+    let entities = Executor::local(super::entity_store(&env), env);
+    let request = IdempotencyKey::new("a").unwrap().request(b"");
+    let redirect = Command::Key(KeyCommand::RedirectReply { request: request.clone() });
+    let answer = entities.run(&Arc::from(*b"ann"), redirect, &CallOptions::default()).await;
+    assert!(answer.unwrap().failure().is_none());
+
+    let names = [b"ann".to_vec(), b"bob".to_vec()].into();
+    let error = entities.stored_reply(&names, &request).await.unwrap_err();
+    assert!(error.to_string().contains("applied in part"), "{error}");
+    clock.advance(2 * IdempotencyKey::WINDOW_DEFAULT);
+    assert_eq!(entities.stored_reply(&names, &request).await.unwrap(), None);
+}
+
+#[tokio::test]
 async fn keys_stay_with_the_name() {
     let Setup { entities, .. } = Setup::new(false);
     add(&entities, key("a"), 7).await.unwrap();

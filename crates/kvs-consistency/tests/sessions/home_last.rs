@@ -155,9 +155,13 @@ async fn a_retry_finds_the_reply_wherever_home_is() {
             (cluster.entities(node), IdempotencyKey::new(node.to_string()).unwrap().request(b""));
         assert_eq!(entities.stored_reply(&all, &request).await.unwrap(), None);
         assert_eq!(increment(entities, &names, Some(&request)).await.unwrap().unwrap(), [sum; 3]);
-        assert_eq!(increment(entities, &names, Some(&request)).await.unwrap(), None);
-        let reply = entities.stored_reply(&all, &request).await.unwrap().unwrap();
-        assert_eq!(Vec::<i64>::from_bytes(&reply).unwrap(), [sum; 3]);
+        // An expired key counts until the garbage collector deletes it, because an owner's clock may have jumped.
+        for jump in [Duration::ZERO, 2 * IdempotencyKey::WINDOW_DEFAULT] {
+            cluster.clock.advance(jump);
+            assert_eq!(increment(entities, &names, Some(&request)).await.unwrap(), None);
+            let reply = entities.stored_reply(&all, &request).await.unwrap().unwrap();
+            assert_eq!(Vec::<i64>::from_bytes(&reply).unwrap(), [sum; 3]);
+        }
         names.rotate_left(1);
     }
 }

@@ -112,6 +112,34 @@ pub async fn store_new(
     }
 }
 
+/// Like [`store`], but replaces no reply, so whether it succeeds doesn't depend on any clock.
+///
+/// ```
+/// # use std::sync::Arc;
+/// # use kvs_core::entity::{Rows, idempotency};
+/// # use kvs_core::{IdempotencyKey, RowKind, Store};
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// # let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"orders");
+/// let request = IdempotencyKey::new("order-7")?.request(b"two tickets");
+/// idempotency::store_first(&rows, &request, b"row 12", 0).await?;
+/// assert!(idempotency::store_first(&rows, &request, b"row 13", u64::MAX).await.is_err());
+/// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+/// ```
+///
+/// # Errors
+/// Those of [`store_new`].
+pub async fn store_first(
+    rows: &Rows,
+    request: &IdempotentRequest,
+    reply: &[u8],
+    now_ms: u64,
+) -> Result<()> {
+    match read(rows, request).await? {
+        Some(_) => Err(reused(rows, request)),
+        None => replace(rows, request, None, reply, now_ms).await,
+    }
+}
+
 /// Writes `reply`. `earlier` is the encoded expiry time of the reply that it replaces.
 async fn replace(
     rows: &Rows,
