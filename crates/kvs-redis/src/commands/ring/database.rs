@@ -97,9 +97,11 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
     let has_keys =
         moves && remaining_names(server.database(database), b"").try_next().await?.is_some();
     let edit = |stored: &mut StoredSettings| {
-        // If a move has just finished, its closings haven't been delivered above.
-        if !moves && stored.access == Access::Moved && stored.state() != state {
-            return refuse("the keys have only just moved", "Repeat the command");
+        // If the move ended after the read above, the closings of deleted boards are still undelivered. If it has one
+        // write left, the branch below would report success without reopening database 0.
+        let is_ending = stored.state() != state || stored.ports.phase != MovePhase::Idle;
+        if !moves && stored.access == Access::Moved && is_ending {
+            return refuse("database 0 stays closed, because its move is just ending", "Retry");
         }
         let settings = &mut stored.ports;
         if settings.phase != MovePhase::Idle {

@@ -149,7 +149,7 @@ async fn redis_database(
         _ if moves => format!(
             "; the keys have moved, and other clients reach them with --db {database} or db={database}"
         ),
-        (_, Some(_)) => "; existing keys were not moved".to_owned(),
+        (_, Some(_)) => "; this command moved no keys".to_owned(),
         (_, None) => String::new(),
     };
     out.line(
