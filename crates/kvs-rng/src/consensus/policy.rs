@@ -120,6 +120,7 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
         chosen.insert(best);
     }
     // Two voters tolerate no failure, and four only one, so a leaving voter stays until another member can replace it.
+    // At most one stays, because two could be a majority, and might be stopped together.
     if chosen.len().is_multiple_of(2) {
         chosen.extend(leaving_voter);
     }
