@@ -1,12 +1,16 @@
-//! The [timers](crate::timers) that report expired keys. They are kept only while [`Topic::Expiries`] has a subscriber.
+//! The [timers](crate::timers) that report expired keys. They are added only while [`Topic::Expiries`] has a subscriber.
 //!
 //! Their keys end with one more byte, a [`Kind`]. A write that changes a TTL moves the timer in the same log entry.
+//!
+//! A store without a subscriber still deletes an obsolete timer, because a deleted key looks like one that the engine has dropped.
+//! That costs no read in a log that is [known to have no timers](note_timers).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use kvs_core::entity::changelog::EmptyCache;
 use kvs_core::entity::{Begun, Rows, Turn, header};
 use kvs_core::internal::key_events::Topic;
 use kvs_core::{Batch, CallOptions, DbaError, EntityStore, Result};
@@ -18,7 +22,7 @@ const BUSY_KEY_WAIT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy)]
 enum Kind {
-    /// The key expires at the due time, unless it has changed while there was no subscriber.
+    /// The key expires at the due time, unless its header says otherwise.
     Pending = 1,
     /// The key has expired, and was created again before its timer ran.
     Expired = 2,
@@ -34,6 +38,38 @@ pub(crate) fn are_kept(store: &dyn EntityStore) -> bool {
         .as_change_logs()
         .and_then(|logs| logs.key_events())
         .is_some_and(|it| it.is_wanted(Topic::Expiries))
+}
+
+/// Returns `false` if the log of the entity `name` is known to have no expiry timer.
+fn may_exist(store: &dyn EntityStore, name: &[u8]) -> bool {
+    store.as_change_logs().is_some_and(|logs| {
+        logs.key_events().is_some() && !logs.timer_cache(name).is_some_and(EmptyCache::is_empty)
+    })
+}
+
+/// Returns `false` if `writes` to the entity `name` need no [`update`]. Unlike [`may_move`], it reads nothing.
+pub(crate) fn may_need_update(
+    store: &dyn EntityStore,
+    name: &[u8],
+    may_have_had_ttl: bool,
+    writes: &Batch,
+) -> bool {
+    (are_kept(store) || may_have_had_ttl && may_exist(store, name))
+        && written_expiry(writes).is_some()
+}
+
+/// Records in a log's `cache` whether a scan has found any timer. If the scan misses one that is being written, the next scan
+/// corrects that.
+pub(crate) fn note_timers(store: &dyn EntityStore, cache: EmptyCache<'_>, has_timers: bool) {
+    if has_timers || are_kept(store) { cache.invalidate() } else { cache.set_empty() }
+}
+
+/// Returns the write that adds `timer`.
+fn put(store: &dyn EntityStore, name: &[u8], timer: Vec<u8>) -> Batch {
+    if let Some(cache) = store.change_logs().timer_cache(name) {
+        cache.invalidate();
+    }
+    Batch::new().put(timer, name)
 }
 
 /// Reads the entity's header, even an expired one unless the engine has dropped it.
@@ -54,7 +90,14 @@ pub(crate) fn may_move(
     current: Option<&[u8]>,
     writes: &Batch,
 ) -> bool {
-    let Some(after) = written_expiry(writes).filter(|_| are_kept(store)) else { return false };
+    let Some(after) = written_expiry(writes) else { return false };
+    if !are_kept(store) {
+        let before = current.and_then(header::expires_at_ms).filter(|it| Some(*it) != after);
+        let Some(due_ms) = before.filter(|_| may_exist(store, name)) else { return false };
+        let (log, timer) = (store.change_logs().log_of(name), key(due_ms, name, Kind::Pending));
+        let found = log.and_then(|log| store.rows().try_get_once(&log, &timer));
+        return !matches!(found, Some(Ok(None)));
+    }
     let differs = |before: Option<&[u8]>| before.and_then(header::expires_at_ms) != after;
     if current.is_some() {
         return differs(current);
@@ -82,6 +125,14 @@ pub(crate) async fn update(
     if before == after {
         return Ok(());
     }
+    if !are_kept(store) {
+        if let Some(pending) = before.map(|due_ms| key(due_ms, name, Kind::Pending))
+            && Rows::new(store.rows(), &log).row(&pending).await?.is_some()
+        {
+            timers::add(log_writes, log, Batch::new().delete(pending).making_room());
+        }
+        return Ok(());
+    }
     let mut batch = Batch::new();
     if let Some(due_ms) = before {
         let pending = key(due_ms, name, Kind::Pending);
@@ -93,7 +144,7 @@ pub(crate) async fn update(
         batch = batch.delete(pending);
     }
     if let Some(due_ms) = after {
-        batch = batch.put(key(due_ms, name, Kind::Pending), name);
+        batch.extend(put(store, name, key(due_ms, name, Kind::Pending)));
     }
     timers::add(log_writes, log, batch.making_room());
     Ok(())
@@ -106,7 +157,7 @@ pub(crate) async fn repair(store: &dyn EntityStore, name: Arc<[u8]>) -> Result<(
         && let Begun::Turn(turn) = store.begin(name.clone(), &CallOptions::default()).await?
         && let Some(timer) = missing(store, &log, &name).await?
     {
-        let writes = vec![(log, Batch::new().put(timer, &*name))];
+        let writes = vec![(log, put(store, &name, timer))];
         store.transactions().submit_all(turn, writes, Vec::new()).await?;
     }
     Ok(())

@@ -176,10 +176,15 @@ impl<'a> Check<'a> {
 
     /// Returns the time of the first timer of `log`.
     async fn first_due_ms(&self, log: &Arc<[u8]>) -> Result<u64> {
-        if !self.store.change_logs().open_timers(log).await? {
+        let logs = self.store.change_logs();
+        if !logs.open_timers(log).await? {
             return Ok(u64::MAX);
         }
+        let cache = logs.timer_cache(log);
         let page = Rows::new(self.store.rows(), log).scan(&Scan::prefix([TIMERS]).limit(1)).await?;
+        if let Some(cache) = cache {
+            expiry_timers::note_timers(self.store, cache, !page.is_empty());
+        }
         Ok(page.rows().next().map_or(u64::MAX, |row| {
             let time = row.clustering.get(1..).and_then(<[u8]>::first_chunk);
             time.map_or(0, |time| u64::from_be_bytes(*time))

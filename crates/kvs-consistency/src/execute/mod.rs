@@ -275,7 +275,7 @@ async fn with_rows(
     if remnants::touches_outbox(&writes) {
         Box::pin(timers::update_with_remnant(store, name, &mut writes, &mut log_writes)).await?;
     }
-    if expiry_timers::are_kept(store) {
+    if expiry_timers::may_need_update(store, name, scope.may_have_had_ttl(), &writes) {
         Box::pin(expiry_timers::update(
             store,
             Rows::new(store.rows(), name),

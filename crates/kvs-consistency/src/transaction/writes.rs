@@ -40,7 +40,7 @@ impl FinishedWrites {
             if remnants::touches_outbox(batch) {
                 Box::pin(timers::update_with_remnant(store, name, batch, &mut all)).await?;
             }
-            if expiry_timers::are_kept(store) {
+            if expiry_timers::may_need_update(store, name, true, batch) {
                 let rows = Rows::new(rows.clone(), name);
                 Box::pin(expiry_timers::update(store, rows, batch, &mut all)).await?;
             }

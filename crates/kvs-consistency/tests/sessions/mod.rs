@@ -6,6 +6,7 @@ mod change_logs;
 mod clients;
 mod cluster;
 mod cross_bucket;
+mod expiry_events;
 mod feeds;
 mod gc;
 mod hashes;

@@ -42,48 +42,50 @@ pub fn is_name(name: &[u8]) -> bool {
     name.strip_prefix(NAME_PREFIX).is_some_and(|number| number.len() == size_of::<u32>())
 }
 
-/// Remembers that a change log has no subscribers, so that a write needn't read the row [`FOLLOWERS`].
+/// Remembers that a change log has no subscribers, so that a write needn't read the row [`FOLLOWERS`]. Within a term, the log's
+/// lock orders [`set_empty`](EmptyCache::set_empty) and [`invalidate`](EmptyCache::invalidate).
+pub type SubscriberCache<'a> = EmptyCache<'a>;
+
+/// Remembers that a change log has no rows of some kind, so that a write needn't look for them.
 ///
 /// That holds for one *term*: a period in which only this store's commands write to the log, such as an owner's epoch.
-/// Within a term, the log's lock orders [`set_empty`](Self::set_empty) and [`invalidate`](Self::invalidate).
 ///
 /// ```
 /// use std::num::NonZeroU64;
 /// use std::sync::atomic::AtomicU64;
-/// use kvs_core::entity::changelog::SubscriberCache;
+/// use kvs_core::entity::changelog::EmptyCache;
 ///
 /// let slot = AtomicU64::default();
-/// let in_term = |term| SubscriberCache::new(&slot, NonZeroU64::new(term));
+/// let in_term = |term| EmptyCache::new(&slot, NonZeroU64::new(term));
 /// in_term(1).set_empty();
 /// assert!(in_term(1).is_empty() && !in_term(2).is_empty());
 /// in_term(1).invalidate();
 /// assert!(!in_term(1).is_empty());
 /// ```
 #[derive(Clone, Copy, Debug)]
-pub struct SubscriberCache<'a> {
-    /// The term in which the log has no subscribers, or 0.
+pub struct EmptyCache<'a> {
+    /// The term in which the log has no such rows, or 0.
     slot: &'a AtomicU64,
     term: Option<NonZeroU64>,
 }
 
-impl<'a> SubscriberCache<'a> {
+impl<'a> EmptyCache<'a> {
     /// Wraps a log's slot, which starts at 0. `term` is `None` while the store can't run the log's commands.
     pub fn new(slot: &'a AtomicU64, term: Option<NonZeroU64>) -> Self {
         Self { slot, term }
     }
 
-    /// Returns whether the log is known to have no subscribers.
+    /// Returns whether the log is known to have no such rows.
     pub fn is_empty(self) -> bool {
         self.term.is_some_and(|term| term.get() == self.slot.load(Ordering::SeqCst))
     }
 
-    /// Records that the log has no subscribers. The caller holds the log's lock, and has read the row under it, after it
-    /// obtained this value.
+    /// Records that the log has no such rows. The caller has looked for them after it obtained this value.
     pub fn set_empty(self) {
         self.slot.store(self.term.map_or(0, NonZeroU64::get), Ordering::SeqCst);
     }
 
-    /// Forgets what was recorded. A command that may add a subscriber calls this while it holds the log's lock.
+    /// Forgets what was recorded. A command that may add such a row calls this first.
     pub fn invalidate(self) {
         self.slot.store(0, Ordering::SeqCst);
     }

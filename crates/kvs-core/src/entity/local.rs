@@ -13,7 +13,7 @@ use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
 use super::RecentBuilds;
 use super::cached_rows::CachedRows;
-use super::changelog::SubscriberCache;
+use super::changelog::{EmptyCache, SubscriberCache};
 use super::names::partition_names;
 use super::{
     Begun, EntityStore, KeyCount, Names, Place, Survey, Turn, capability, changelog, history,
@@ -43,15 +43,22 @@ pub struct LocalEntities {
     builds: Arc<RecentBuilds>,
     clock: Arc<dyn Clock>,
     loads: Arc<RwLock<()>>,
-    subscribers: Arc<Subscribers>,
+    log_caches: Arc<LogCaches>,
 }
 
-/// The state of the change log's [`SubscriberCache`].
+/// The state of the change log's [`EmptyCache`]s.
 #[derive(Default)]
-struct Subscribers {
-    slot: AtomicU64,
+struct LogCaches {
+    subscribers: AtomicU64,
+    timers: AtomicU64,
     /// Each external write starts a new term.
     external_writes: AtomicU64,
+}
+
+impl LogCaches {
+    fn term(&self) -> Option<NonZeroU64> {
+        NonZeroU64::MIN.checked_add(self.external_writes.load(Ordering::SeqCst))
+    }
 }
 
 impl LocalEntities {
@@ -60,8 +67,8 @@ impl LocalEntities {
     pub fn new(rows: Arc<dyn Dba>) -> Self {
         let (clock, locks) = (Arc::<SystemClock>::default(), Arc::<Locks>::default());
         let rows = CachedRows::new(rows, locks.clone(), clock.clone());
-        let (watches, builds, loads, subscribers) = Default::default();
-        Self { rows: Arc::new(rows), locks, watches, builds, clock, loads, subscribers }
+        let (watches, builds, loads, log_caches) = Default::default();
+        Self { rows: Arc::new(rows), locks, watches, builds, clock, loads, log_caches }
     }
 
     /// Replaces the clock.
@@ -79,7 +86,7 @@ impl LocalEntities {
     /// Invalidates all caches and watches after an external write to the rows.
     pub fn forget(&self) {
         self.rows.forget();
-        self.subscribers.external_writes.fetch_add(1, Ordering::SeqCst);
+        self.log_caches.external_writes.fetch_add(1, Ordering::SeqCst);
         self.watches.all_changed();
     }
 
@@ -303,9 +310,11 @@ impl capability::ChangeLogs for LocalEntities {
     }
 
     fn subscriber_cache(&self, _name: &[u8]) -> Option<SubscriberCache<'_>> {
-        let Subscribers { slot, external_writes } = &*self.subscribers;
-        let term = NonZeroU64::MIN.checked_add(external_writes.load(Ordering::SeqCst));
-        Some(SubscriberCache::new(slot, term))
+        Some(EmptyCache::new(&self.log_caches.subscribers, self.log_caches.term()))
+    }
+
+    fn timer_cache(&self, _name: &[u8]) -> Option<EmptyCache<'_>> {
+        Some(EmptyCache::new(&self.log_caches.timers, self.log_caches.term()))
     }
 
     fn key_events(&self) -> Option<&Arc<KeyEvents>> {

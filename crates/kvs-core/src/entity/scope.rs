@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::task::coop::consume_budget;
 
+use super::header;
 use super::ranks::RankedWrites;
 use super::undo::{Marked, UndoLog};
 use super::write_buffer::{self, WriteBuffer};
@@ -46,12 +47,14 @@ pub struct Scope {
     is_prefetch: bool,
     /// The number of rows read since the last yield.
     reads: AtomicUsize,
+    /// Whether the committed header was read, and has no expiry time.
+    had_no_ttl: AtomicBool,
 }
 
 impl Scope {
     /// Creates a scope for the entity `name` over the committed `rows`. The caller holds the entity's lock.
     pub fn new(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
-        let (name, (written, ranked_writes, reads)) = (name.into(), Default::default());
+        let (name, (written, ranked_writes, reads, had_no_ttl)) = (name.into(), Default::default());
         Self {
             name,
             rows,
@@ -61,6 +64,7 @@ impl Scope {
             holds_lock: true,
             is_prefetch: false,
             reads,
+            had_no_ttl,
         }
     }
 
@@ -171,6 +175,30 @@ impl Scope {
         std::mem::take(&mut *self.written()).into_batch()
     }
 
+    /// Returns `false` if a read has shown that the entity had no TTL before the scope's writes.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::entity::{Rows, Scope};
+    /// # use kvs_core::{RowKind, Store};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let scope = Arc::new(Scope::new(*b"cup", Arc::new(Store::memory().rows(RowKind::Entity))));
+    /// assert!(scope.may_have_had_ttl());
+    /// Rows::new(scope.clone(), b"cup").header().await?;
+    /// assert!(!scope.may_have_had_ttl());
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    pub fn may_have_had_ttl(&self) -> bool {
+        !self.had_no_ttl.load(Ordering::Relaxed)
+    }
+
+    /// Notes the value of a committed row.
+    fn note_read(&self, clustering: &[u8], value: Option<&[u8]>) {
+        if *clustering == header::CLUSTERING && value.and_then(header::expires_at_ms).is_none() {
+            self.had_no_ttl.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Returns the committed rows.
     pub(super) fn rows(&self) -> &Arc<dyn Dba> {
         &self.rows
@@ -250,14 +278,18 @@ impl Dba for Scope {
         if let Some(buffered) = self.buffered(key.partition(), key.clustering()) {
             return buffered;
         }
-        self.rows.get_with(key, options).await
+        let found = self.rows.get_with(key, options).await;
+        found.inspect(|value| self.note_read(key.clustering(), value.as_deref()))
     }
 
     fn try_get(&self, partition: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
         if self.count_reads(1) {
             return None;
         }
-        self.buffered(partition, clustering).or_else(|| self.rows.try_get(partition, clustering))
+        self.buffered(partition, clustering).or_else(|| {
+            let found = self.rows.try_get(partition, clustering)?;
+            Some(found.inspect(|value| self.note_read(clustering, value.as_deref())))
+        })
     }
 
     fn try_get_once(&self, partition: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {

@@ -11,7 +11,14 @@ use crate::hash::{Bucket, Hashing};
 #[derive(Default)]
 pub(crate) struct ChangeLogNames {
     names: OnceLock<Vec<Arc<[u8]>>>,
-    subscriber_slots: OnceLock<Vec<AtomicU64>>,
+    cache_slots: OnceLock<Vec<CacheSlots>>,
+}
+
+/// The slots of a change log's [`EmptyCache`](changelog::EmptyCache)s.
+#[derive(Default)]
+pub(crate) struct CacheSlots {
+    pub(crate) subscribers: AtomicU64,
+    pub(crate) timers: AtomicU64,
 }
 
 impl ChangeLogNames {
@@ -20,10 +27,9 @@ impl ChangeLogNames {
         self.names.get_or_init(|| find_names(hashing))
     }
 
-    /// Returns the slot of a bucket's [`SubscriberCache`](changelog::SubscriberCache).
-    pub(crate) fn subscriber_slot(&self, bucket: Bucket, hashing: Hashing) -> Option<&AtomicU64> {
-        let slots = || (0..hashing.buckets()).map(|_| AtomicU64::new(0)).collect();
-        self.subscriber_slots.get_or_init(slots).get(usize::try_from(bucket.0).ok()?)
+    pub(crate) fn cache_slots(&self, bucket: Bucket, hashing: Hashing) -> Option<&CacheSlots> {
+        let slots = || (0..hashing.buckets()).map(|_| CacheSlots::default()).collect();
+        self.cache_slots.get_or_init(slots).get(usize::try_from(bucket.0).ok()?)
     }
 
     /// Returns the change log in the same bucket as `name`.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::entity::changelog::SubscriberCache;
+use crate::entity::changelog::{EmptyCache, SubscriberCache};
 use crate::error::Result;
 use crate::key_events::KeyEvents;
 
@@ -20,6 +20,12 @@ pub trait ChangeLogs: Send + Sync {
     /// Returns the cache for the change log of the part that contains `name`. Without one, which is the default, every logged
     /// write reads the subscribers.
     fn subscriber_cache(&self, _name: &[u8]) -> Option<SubscriberCache<'_>> {
+        None
+    }
+
+    /// Like [`subscriber_cache`](Self::subscriber_cache), but for the log's timers. Without one, every write that changes a TTL
+    /// looks for its timer. [`EmptyCache`] has an example.
+    fn timer_cache(&self, _name: &[u8]) -> Option<EmptyCache<'_>> {
         None
     }
 

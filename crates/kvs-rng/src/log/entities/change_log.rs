@@ -6,10 +6,23 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kvs_core::Result;
 use kvs_core::entity::capability::ChangeLogs;
-use kvs_core::entity::changelog::SubscriberCache;
+use kvs_core::entity::changelog::{EmptyCache, SubscriberCache};
 use kvs_core::internal::key_events::KeyEvents;
 
 use super::Entities;
+use crate::log::change_log_names::CacheSlots;
+
+impl Entities {
+    /// Returns the cache slots for the bucket of `name`, and the current term, which is an epoch of this node as its owner. A
+    /// flush needs no new term, because it only removes rows.
+    fn cache_slots(&self, name: &[u8]) -> Option<(&CacheSlots, Option<NonZeroU64>)> {
+        let hashing = self.driver.layouts.current()?.hashing();
+        let id = hashing.bucket(name);
+        let epoch = self.driver.buckets.get(id).and_then(|bucket| bucket.now().serving());
+        let term = epoch.and_then(|epoch| NonZeroU64::new(epoch.counter));
+        Some((self.driver.change_logs.cache_slots(id, hashing)?, term))
+    }
+}
 
 #[async_trait]
 impl ChangeLogs for Entities {
@@ -24,13 +37,12 @@ impl ChangeLogs for Entities {
             .unwrap_or_default()
     }
 
-    /// A term is an epoch of this node as the bucket's owner. A flush needs no new one, because it only removes subscribers.
     fn subscriber_cache(&self, name: &[u8]) -> Option<SubscriberCache<'_>> {
-        let hashing = self.driver.layouts.current()?.hashing();
-        let id = hashing.bucket(name);
-        let epoch = self.driver.buckets.get(id).and_then(|bucket| bucket.now().serving());
-        let term = epoch.and_then(|epoch| NonZeroU64::new(epoch.counter));
-        Some(SubscriberCache::new(self.driver.change_logs.subscriber_slot(id, hashing)?, term))
+        self.cache_slots(name).map(|(slots, term)| EmptyCache::new(&slots.subscribers, term))
+    }
+
+    fn timer_cache(&self, name: &[u8]) -> Option<EmptyCache<'_>> {
+        self.cache_slots(name).map(|(slots, term)| EmptyCache::new(&slots.timers, term))
     }
 
     fn local_logs(&self) -> Vec<(Arc<[u8]>, Option<u64>)> {
