@@ -26,7 +26,7 @@ const CHANGING_MS: u64 = 10_000;
 /// The timeout for one read round.
 const READING_MS: u64 = 60_000;
 /// The time allowed for a round's read repairs.
-const REPAIR_MS: u64 = 1_000;
+pub(super) const REPAIR_MS: u64 = 1_000;
 
 impl Driver<'_> {
     /// Runs all stages. Returns the replicas' state before the drill, which may replace their data.

@@ -7,10 +7,10 @@ use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures_util::future::{Either, select};
+use futures_util::future::{Either, select, try_join_all};
 use kvs::Kvs;
 use kvs::archive::RestoreOptions;
-use kvs_core::{CallOptions, Database, Key};
+use kvs_core::{CallOptions, Consistency, Database, Key, RecordPlace};
 use tokio::time::sleep;
 
 use crate::backup::wallet::{self, Wallet};
@@ -18,6 +18,7 @@ use crate::backup::{Archive, Contents};
 use crate::check::Violation;
 use crate::probes::{Probe, Probed, with_retries};
 use crate::run::Driver;
+use crate::run::stages::REPAIR_MS;
 use crate::scenario::Fault;
 use crate::world::{ROWS, World, key};
 
@@ -43,6 +44,10 @@ impl Driver<'_> {
     pub(super) fn restore(&mut self) -> Result<(), Violation> {
         let [first, second, ..] = *self.shuffled_nodes() else { return Ok(()) };
         let saved = Saved::default();
+        let repair =
+            Probe::new(|_, kvs| async move { with_retries(|| repair_records(&kvs)).await });
+        self.probe(repair, "a healthy cluster reads all replicas")?;
+        self.wait(REPAIR_MS)?;
         self.probe(with(&saved, save).at(first), "a healthy cluster can be saved")?;
         self.collect_garbage()?;
         self.probe(with(&saved, read_and_change).at(first), "a saved cluster serves")?;
@@ -104,6 +109,20 @@ impl Driver<'_> {
 fn with<F: Future<Output = Probed> + 'static>(saved: &Saved, task: fn(Saved, Kvs) -> F) -> Probe {
     let saved = saved.clone();
     Probe::new(move |_, kvs| task(saved.clone(), kvs))
+}
+
+/// Makes all replicas agree on the records that this node holds. Until anti-entropy runs, a write with an unknown outcome may be on
+/// only one of them. The archive and the contents are read from different quorums, so only one of the two might have it.
+async fn repair_records(kvs: &Kvs) -> Probed {
+    let [own, all] =
+        [Consistency::Eventual, Consistency::All].map(|it| CallOptions::default().consistency(it));
+    let (records, mut next) = (kvs.records(), Some(RecordPlace::default()));
+    while let Some(place) = next {
+        let page = kvs.record_page(place, &own).await?;
+        try_join_all(page.records.iter().map(|it| records.get_with(&it.key, &all))).await?;
+        next = page.next;
+    }
+    Ok(())
 }
 
 async fn save(saved: Saved, kvs: Kvs) -> Probed {
