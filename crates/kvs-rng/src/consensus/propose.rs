@@ -232,6 +232,10 @@ impl Proposer {
         if self.is_stalled.load(Ordering::Relaxed) {
             return Proposed::NoLeader;
         }
+        // A keep-alive counts on arrival. On busy machines, its sender may give up before a majority has answered.
+        if let (Update::Change(change), Some(layout)) = (update, self.published.agreed()) {
+            self.note_backup_keepalive(&layout, change);
+        }
         let submitted = AtomicBool::new(false);
         match timeout(deadline, self.decide(update, &submitted)).await {
             Ok(proposed) => proposed,

@@ -123,7 +123,7 @@ pub struct NodeConfig {
     /// the node needs a restart. An engine takes a few seconds to recover from a full disk. Default a minute.
     pub disk_patience: Duration,
     /// How long a backup may go without a heartbeat before the ring unblocks writes and drops its snapshot, for tests
-    /// and simulations. For writes, the layout leader's setting applies. Default 30 s.
+    /// and simulations. For writes, the layout leader's setting applies, and grows while it is short of CPU. Default 30 s.
     pub saver_silence: Duration,
 }
 

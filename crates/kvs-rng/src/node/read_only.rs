@@ -7,6 +7,8 @@
 //! | those that are prepared finish or abort | all further reads see the same point in time |
 //! | the backup sends heartbeats to the layout leader | the leader notices if the backup crashes |
 //! | the backup, or the leader after a timeout, proposes the next version | writes resume |
+//!
+//! The waits for members and for heartbeats are [longer on a busy machine](crate::scheduling).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,6 +28,7 @@ use crate::consensus::{Consensus, ProposeError};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Level, Member, ReplicaSet, Saver};
 use crate::peers::Layouts;
+use crate::scheduling::SchedulingDelay;
 use crate::transport::{CallError, Channel, Fault};
 
 /// A backup that sends no heartbeat for this long is considered dead.
@@ -91,7 +94,7 @@ impl Node {
         let layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
         let client = &PeerClient::new(&self.transport, &self.membership);
         let asked = self.others(&layout).map(|member| async move {
-            let answer = ask(client, member, ASK_TIMEOUT).await;
+            let answer = ask(client, member, self.stretch(ASK_TIMEOUT)).await;
             (!matches!(answer, Ok(_) | Err(CallError::Fault { .. }))).then_some(member.id)
         });
         let absent: BTreeSet<NodeId> = join_all(asked).await.into_iter().flatten().collect();
@@ -102,7 +105,7 @@ impl Node {
         let saver = Saver { id, name: name(me), absent };
         let stopped = self.change_with_retry(Change::Stop(saver)).await?;
 
-        let (version, until) = (stopped.version(), Instant::now() + STOP_MAX);
+        let (version, until) = (stopped.version(), Instant::now() + self.stretch(STOP_MAX));
         let others = self.others(&stopped).filter(|member| !stopped.is_absent(member.id));
         let others = try_join_all(others.map(|it| wait_for_version(client, it, version, until)));
         let here = async {
@@ -125,7 +128,8 @@ impl Node {
         Err(ProposeError::NotNow(format!("{problem}, so {purpose} is not possible")))
     }
 
-    /// Sends a heartbeat for the backup with this id. Call it every few seconds: writes resume after 30 s without one.
+    /// Sends a heartbeat for the backup with this id. Call it every few seconds: writes resume after 30 s without one, or
+    /// later if the layout leader is short of CPU.
     ///
     /// # Errors
     /// [`ProposeError::Refused`] if writes have resumed; other errors if there is no consensus.
@@ -154,7 +158,7 @@ impl Node {
     /// Waits until the other members that may own a bucket have applied `layout`. The error is the name of a late one.
     pub(super) async fn await_owners(&self, layout: &Layout) -> Result<(), String> {
         let client = &PeerClient::new(&self.transport, &self.membership);
-        let (version, until) = (layout.version(), Instant::now() + STOP_MAX);
+        let (version, until) = (layout.version(), Instant::now() + self.stretch(STOP_MAX));
         let mut waits = Vec::new();
         for member in self.others(layout) {
             let may_own = match layout.saver() {
@@ -180,6 +184,11 @@ impl Node {
                 changed => return changed,
             }
         }
+    }
+
+    /// Returns how long to wait now for something that gets `timeout` on an idle machine.
+    pub(super) fn stretch(&self, timeout: Duration) -> Duration {
+        self.transport.delay.stretch(timeout)
     }
 
     fn others<'a>(&self, layout: &'a Layout) -> impl Iterator<Item = &'a Member> + use<'a> {
@@ -253,6 +262,7 @@ pub(super) async fn watch(
     consensus: Arc<Consensus>,
     layouts: Arc<LayoutManager>,
     silence_max: Duration,
+    delay: SchedulingDelay,
 ) {
     let mut seen: Option<(u64, Instant)> = None;
     loop {
@@ -270,20 +280,47 @@ pub(super) async fn watch(
         let last_heartbeat = consensus
             .saver_heard(saver.id)
             .map_or(since, |last_heartbeat| last_heartbeat.max(since));
-        let silence = last_heartbeat.elapsed();
+        if last_heartbeat.elapsed() < allowed_silence(saver, silence_max, &delay) {
+            continue;
+        }
         let change = match saver.interrupted() {
-            Some(interrupted) if silence >= silence_max.min(restore::SILENCE_MAX) => {
+            Some(interrupted) => {
                 tracing::error!(%node, "{interrupted}");
                 Change::Stop(interrupted)
             }
-            None if silence >= silence_max => {
+            None => {
                 tracing::warn!(%node, saver = saver.name, "the backup has stopped sending heartbeats; resuming writes");
                 Change::Resume { saver: saver.id }
             }
-            _ => continue,
         };
         if let Err(error) = consensus.propose(&change, CHANGE_TIMEOUT).await {
             tracing::warn!(%node, %error, "could not act on the missing heartbeats; retrying");
         }
+    }
+}
+
+/// Returns how long `saver` may go without a heartbeat. A backup gets `silence_max` on an idle machine.
+fn allowed_silence(saver: &Saver, silence_max: Duration, delay: &SchedulingDelay) -> Duration {
+    delay.stretch(match saver.is_restore() {
+        true => silence_max.min(restore::SILENCE_MAX),
+        false => silence_max,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_leader_waits_longer_for_a_heartbeat() {
+        let delay = SchedulingDelay::default();
+        let seconds = |name| {
+            let saver = Saver { id: 7, name, absent: BTreeSet::new() };
+            allowed_silence(&saver, SILENCE_MAX, &delay).as_secs()
+        };
+        let names = [Saver::backup_name("kvs"), Saver::restore_name("kvs", false)];
+        assert_eq!(names.clone().map(seconds), [30, 15]);
+        delay.set(Duration::from_millis(200));
+        assert_eq!(names.map(seconds), [240, 120]);
     }
 }

@@ -38,7 +38,7 @@ impl Node {
     ) -> Result<(), ProposeError> {
         if let Some(other) = self.restore().filter(|it| it.id != id && !it.is_interrupted()) {
             // Its process may have died a moment ago.
-            let until = Instant::now() + WAIT_MAX;
+            let until = Instant::now() + self.stretch(WAIT_MAX);
             while self.restore().is_some_and(|it| it.id == other.id) && Instant::now() < until {
                 sleep(PAUSE).await;
             }
@@ -71,7 +71,7 @@ impl Node {
             }
         }
         // The caller's next write may go to any member.
-        self.await_members(Instant::now() + RESUME_MAX).await;
+        self.await_members(Instant::now() + self.stretch(RESUME_MAX)).await;
         Ok(())
     }
 
@@ -110,7 +110,7 @@ impl Node {
             Some(it) => Err(refused(format!(
                 "a {} is running; stop it, and try again after {} s",
                 it.name,
-                SILENCE_MAX.as_secs()
+                self.stretch(SILENCE_MAX).as_secs()
             ))),
         }
     }

@@ -297,6 +297,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
             consensus.clone(),
             layouts.clone(),
             config.saver_silence,
+            transport.delay.clone(),
         )),
         Background::run(bucket_cleanup::remove(
             id,

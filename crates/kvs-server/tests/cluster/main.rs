@@ -2,8 +2,8 @@
 //! input, while clients record which writes were acknowledged.
 //!
 //! The harness: [`node`] runs a process, [`cluster`] runs several, and [`client`] talks to one. [`load`] writes records
-//! and verifies them afterwards, [`history`] records entity operations and checks that they are linearizable, and
-//! [`links`] injects network partitions. Every other module is a group of tests.
+//! and verifies them afterwards, [`history`] records entity operations and checks that they are linearizable.
+//! [`links`] injects network partitions, and [`proxy`] intercepts a client's requests. Every other module is a group of tests.
 //!
 //! No test depends on the machine's speed: each polls for its conditions, for up to [`TIMEOUT`].
 
@@ -70,6 +70,7 @@ mod partitions;
 mod point_in_time;
 mod pops;
 mod prizes;
+mod proxy;
 #[cfg(feature = "search")]
 mod reference;
 mod rejoin;

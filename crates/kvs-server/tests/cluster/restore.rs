@@ -1,9 +1,9 @@
 //! Restores that replace the data of a running cluster.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{scope, sleep};
+use std::thread::{self, scope, sleep};
 use std::time::Duration;
 
 use kvs_testkit::Process;
@@ -11,7 +11,10 @@ use redis::{Value, cmd};
 
 use crate::client::{Client, members};
 use crate::cluster::Cluster;
-use crate::support::{assert_fails, stdout_of};
+use crate::node::own_address;
+use crate::proxy::forward;
+use crate::support::{assert_fails, kvs_command, stdout_of};
+use crate::until_true;
 
 const KEYS: usize = 20;
 const REPLACE: [&str; 2] = ["--replace", "--delete-current-data"];
@@ -84,6 +87,37 @@ fn a_restore_replaces_the_data_while_clients_write() {
     });
     cluster.resp_addrs().into_iter().for_each(assert_restored);
     fill(&mut cluster[1].client(), 1, "writable");
+}
+
+#[test]
+fn a_restore_sends_heartbeats_while_it_waits_to_begin() {
+    /// How a heartbeat starts: the codec's tag, the version, and the kind of request.
+    const HEARTBEAT: &str = "\x01\x01\x01";
+    static HAS_HEARTBEAT: AtomicBool = AtomicBool::new(false);
+    let hold_until_heartbeat = |request: &[u8]| {
+        let request = String::from_utf8_lossy(request);
+        let mut lines = request.split("\r\n").skip_while(|line| *line != "RING.RESTORE");
+        match lines.nth(2) {
+            Some(step) if step.starts_with(HEARTBEAT) => {
+                HAS_HEARTBEAT.store(true, Ordering::Relaxed)
+            }
+            Some(_) => until_true("no heartbeat", || HAS_HEARTBEAT.load(Ordering::Relaxed)),
+            None => {}
+        }
+    };
+    let cluster = Cluster::start_single();
+    let (file, node) = (backup_and_accident(&cluster), cluster[0].addresses().resp);
+    let listener = TcpListener::bind(own_address()).unwrap();
+    let proxy = listener.local_addr().unwrap().to_string();
+    thread::spawn(move || {
+        for client in listener.incoming() {
+            thread::spawn(move || forward(client.unwrap(), node, hold_until_heartbeat));
+        }
+    });
+    let mut restore = kvs_command(&["dump", "load", &file, "--connect", &proxy]);
+    stdout_of(restore.args(REPLACE).output().unwrap());
+    assert!(HAS_HEARTBEAT.load(Ordering::Relaxed), "the restore bypassed the proxy");
+    assert_restored(node);
 }
 
 #[test]

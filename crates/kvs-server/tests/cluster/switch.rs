@@ -1,7 +1,6 @@
 //! Moving the writes between a primary and its standby: a planned switch, a rehearsal, and an unplanned promotion.
 
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::thread::{self, JoinHandle};
@@ -13,6 +12,7 @@ use tempfile::TempDir;
 use crate::client::connect;
 use crate::continuous_backup::{shipping_to, wait_until_shipped};
 use crate::node::Node;
+use crate::proxy::forward;
 use crate::standby::{catch_up, standby_of};
 use crate::support::{assert_contains, assert_fails, stdout_of};
 use crate::until_true;
@@ -48,18 +48,13 @@ fn before_promotion(standby: SocketAddr, interrupt: impl FnOnce() + Send + 'stat
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
-        let (mut client, _) = listener.accept().unwrap();
-        let mut server = TcpStream::connect(standby).unwrap();
-        let (mut from, mut to) = (server.try_clone().unwrap(), client.try_clone().unwrap());
-        thread::spawn(move || io::copy(&mut from, &mut to));
-        let (mut interrupt, mut request) = (Some(interrupt), [0; 1_024]);
-        while let Ok(length @ 1..) = client.read(&mut request) {
-            let is_promotion = String::from_utf8_lossy(&request[..length]).contains("RING.PROMOTE");
+        let mut interrupt = Some(interrupt);
+        forward(listener.accept().unwrap().0, standby, |request| {
+            let is_promotion = String::from_utf8_lossy(request).contains("RING.PROMOTE");
             if let Some(interrupt) = interrupt.take_if(|_| is_promotion) {
                 interrupt();
             }
-            server.write_all(&request[..length]).unwrap();
-        }
+        });
     });
     address
 }

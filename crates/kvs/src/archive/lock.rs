@@ -14,11 +14,14 @@ use super::selection::{Keys, Selection};
 use crate::jobs::heartbeat::with_heartbeat;
 use crate::kvs::{Kvs, Mode};
 
-/// The heartbeat interval, and a client's timeout for each heartbeat. After 15 s without one, the restore counts as interrupted.
+/// The heartbeat interval, and a client's timeout for each heartbeat. After 15 s without one, an idle cluster considers the
+/// restore interrupted.
 const PERIOD: Duration = Duration::from_secs(2);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(4);
 /// A client's timeout for the requests that involve all nodes or all buckets.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(120);
+/// A client's timeout for the first request. A busy node waits up to 160 s for an earlier restore, and twice 80 s for the members.
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(360);
 
 /// A restore's exclusive right to write. If it is dropped before [`finish`](Self::finish), the cluster marks the restore as
 /// interrupted, and stays read-only.
@@ -45,13 +48,16 @@ impl RestoreLock {
         let (cluster, heartbeats) =
             (kvs.with_own_pool(SLOW_TIMEOUT), kvs.with_own_pool(HEARTBEAT_TIMEOUT));
         let ((report, begun), (_close, closed)) = (oneshot::channel(), oneshot::channel());
-        let at = cluster.clone();
+        let at = kvs.with_own_pool(BEGIN_TIMEOUT);
         // A separate task reports the interruption even if the restore is cancelled.
         let heartbeat = spawn(async move {
-            let begin = at.send(begin).await;
-            let _ = report.send(begin);
+            // The cluster expects heartbeats as soon as it blocks writes, which can be long before it replies.
+            let restore = async {
+                let _ = report.send(at.send(begin).await);
+                let _ = closed.await;
+            };
             // If the cluster has given up on the restore, its next write fails.
-            let _ = with_heartbeat(PERIOD, || heartbeats.send(Request::Keep { id }), closed).await;
+            with_heartbeat(PERIOD, || heartbeats.send(Request::Keep { id }), restore).await;
             // This does nothing if the restore has finished, or never began.
             let _ = heartbeats.send(Request::Interrupt { id }).await;
         });

@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use crate::jobs::heartbeat::with_heartbeat;
 use crate::kvs::{Kvs, Mode};
 
-/// The heartbeat interval. The cluster resumes writes after 30 s without a heartbeat.
+/// The heartbeat interval. An idle cluster resumes writes after 30 s without a heartbeat.
 const PERIOD: Duration = Duration::from_secs(5);
 /// The maximum length of the process name that is reported to the cluster.
 const NAME_CHARS_MAX: usize = 40;
@@ -42,15 +42,21 @@ impl ReadOnly {
         let at = kvs.clone();
         // A separate task resumes writes even if the backup is cancelled.
         let heartbeat = spawn(async move {
-            let stop = at.block_writes(id).await;
-            let is_refused = stop.as_ref().is_err_and(|it| it.outcome() == Outcome::NotApplied);
-            let _ = stopping.send(stop);
-            if is_refused {
-                return;
-            }
+            let backup = async {
+                let stop = at.block_writes(id).await;
+                let is_refused = stop.as_ref().is_err_and(|it| it.outcome() == Outcome::NotApplied);
+                let _ = stopping.send(stop);
+                if !is_refused {
+                    let _ = ended.await;
+                }
+                is_refused
+            };
             // A failed heartbeat is detected by the final `check`.
-            let _ = with_heartbeat(PERIOD, || at.control_writes(Writes::Keep, id), ended).await;
-            let _ = at.control_writes(Writes::Resume, id).await;
+            let is_refused =
+                with_heartbeat(PERIOD, || at.control_writes(Writes::Keep, id), backup).await;
+            if !is_refused {
+                let _ = at.control_writes(Writes::Resume, id).await;
+            }
         });
         let stopped = async {
             let reason = format!("{CANNOT_BLOCK}: the background task exited");

@@ -3,6 +3,7 @@
 use kvs_core::Outcome;
 
 use super::*;
+use crate::layout::Saver;
 use crate::tests::block_on;
 
 #[tokio::test(start_paused = true)]
@@ -197,6 +198,19 @@ async fn a_node_joins_although_responses_take_longer_than_a_heartbeat() {
         cluster.node(n).join(&member(n), &[address(1)], Duration::from_secs(10)).await.unwrap();
         cluster.settled(1..=n).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backups_heartbeat_counts_before_the_leader_has_reached_a_majority() {
+    let cluster = Cluster::of(3).await;
+    let leader = cluster.node(cluster.new_leader(1..=3).await);
+    let saver = Saver { id: 7, name: "a backup".to_owned(), absent: BTreeSet::new() };
+    leader.propose(&Change::Stop(saver), LONG).await.unwrap();
+    *cluster.net.delay.lock().unwrap() = LONG;
+    sleep(cluster.config.heartbeat).await;
+    let sent = Instant::now();
+    leader.propose(&Change::Keep { saver: 7 }, cluster.config.heartbeat).await.unwrap_err();
+    assert!(leader.saver_heard(7) >= Some(sent));
 }
 
 #[tokio::test(start_paused = true)]
