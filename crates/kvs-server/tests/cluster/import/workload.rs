@@ -23,6 +23,9 @@ const SCRIPT: &str =
 /// What only Redis 8 and Valkey 9 have.
 pub(super) const NEWER: &str = "SET c 1; SET c 2 IFEQ 1; MSETEX 2 d # e # EX 3600; HSETEX h FIELDS 2 f# 1 g 2; HGETDEL h FIELDS 1 g";
 
+/// The source pauses after this many rounds that the import hasn't applied in time, so that it can catch up on any machine.
+const LATE_ROUNDS_MAX: u32 = 20;
+
 #[derive(Default)]
 pub(super) struct Workload {
     pub(super) rounds: AtomicU64,
@@ -34,13 +37,17 @@ impl Workload {
     pub(super) fn run(&self, source: SocketAddr, extra: &str) {
         let connection = &mut connect(source);
         query::<Value>(connection, "XGROUP CREATE jobs workers 0 MKSTREAM").unwrap();
+        let mut late_rounds = 0;
         while !self.is_stopped.load(Ordering::SeqCst) {
-            let round = self.rounds.fetch_add(1, Ordering::SeqCst) + 1;
-            let commands = format!("{ROUND}; {extra}").replace('#', &round.to_string());
-            query::<Value>(connection, &commands.replace('@', &(round % 7).to_string())).unwrap();
-            cmd("EVAL").arg(SCRIPT).arg(0).exec(connection).unwrap();
-            // Keeps the source from outrunning a slow machine's import.
-            query::<Value>(connection, "WAIT 1 200").unwrap();
+            if late_rounds < LATE_ROUNDS_MAX {
+                let round = self.rounds.fetch_add(1, Ordering::SeqCst) + 1;
+                let commands = format!("{ROUND}; {extra}").replace('#', &round.to_string());
+                query::<Value>(connection, &commands.replace('@', &(round % 7).to_string()))
+                    .unwrap();
+                cmd("EVAL").arg(SCRIPT).arg(0).exec(connection).unwrap();
+            }
+            let is_applied = query::<u32>(connection, "WAIT 1 200").unwrap() > 0;
+            late_rounds = if is_applied { 0 } else { late_rounds + 1 };
         }
     }
 }
