@@ -166,6 +166,7 @@ fn start_backup(cluster: &Cluster, client: &mut Client) -> std::process::Child {
 
 #[cfg(feature = "leveldb")]
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_backup_without_snapshots_blocks_writes_until_it_is_interrupted() {
     // Many buckets make a backup last long enough to be interrupted.
     let cluster = Cluster::start(3, &["--backend", "leveldb", "--buckets", "1024"]);

@@ -13,6 +13,7 @@ use crate::membership::assert_nothing_lost;
 use crate::{retry, until, until_contains, until_some};
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn removal_and_decommissioning_survive_a_cancel_and_crashes() {
     // With fewer buckets, a rebalance might move none to the node that is down.
     assert_nothing_lost(Cluster::start(5, &["--buckets", "64"]), |cluster, load, _| {

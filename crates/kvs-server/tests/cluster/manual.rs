@@ -36,6 +36,7 @@ fn the_task_pages_work_in_their_listed_order() {
 
 /// Together with the listed order, this runs each page both before and after every other.
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn the_task_pages_work_in_reverse_order() {
     run_tasks(task_pages().into_iter().rev().collect());
 }

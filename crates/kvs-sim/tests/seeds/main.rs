@@ -85,6 +85,7 @@ in_parts!(many_slow_disks_break_no_guarantee, u64, 2..=25, |seeds| {
 });
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn clusters_are_correct_under_faults() {
     let (mut has_collected, mut closed_kinds) = (false, BTreeSet::new());
     let mut stored_types = BTreeSet::new();
@@ -118,6 +119,7 @@ fn move_correctly(seeds: Vec<u64>) {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn moving_database_0_loses_no_write() {
     move_correctly(vec![2, 3]);
 }
@@ -143,6 +145,7 @@ fn expired_keys_are_reported_while_a_node_restarts() {
 
 /// The first seed restores an old data directory. In the second, a node was down for longer than the logs reach.
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn service_resumes_after_an_old_directory_and_a_long_absence() {
     assert!(basic(1, 3).has(|fault| matches!(fault, Fault::PutBack(_))));
     for seed in [1, 4] {
@@ -153,6 +156,7 @@ fn service_resumes_after_an_old_directory_and_a_long_absence() {
 
 /// An owner freezes while two pipelined scripts are on their way to it.
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_script_with_an_unknown_outcome_is_not_repeated() {
     let workloads = vec!["hash", "set", "list-queue", "redis-transfers"];
     let run = run(Scenario { workloads, ..Scenario::new(398, None) });
@@ -263,6 +267,7 @@ in_parts!(http_orders_count_once_under_faults, u64, 1..=8, |seeds| {
 });
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_ring_survives_a_lost_zone_a_frozen_owner_and_hang_ups() {
     let scenario = first_with(4, |it| {
         (it.zones, it.drill) == (3, Some(Drill::LoseZone))
@@ -278,6 +283,7 @@ fn a_ring_survives_a_lost_zone_a_frozen_owner_and_hang_ups() {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn nine_nodes_lose_a_zone_and_return_to_their_shape() {
     let scenario = Scenario {
         nodes: 9,
@@ -297,6 +303,7 @@ fn nine_nodes_lose_a_zone_and_return_to_their_shape() {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_lost_disk_costs_nothing_and_its_node_is_replaced() {
     let scenarios = (1..).map(|seed| basic(seed, 4));
     for scenario in scenarios.filter(|it| it.has(|fault| matches!(fault, Fault::Wipe(_)))).take(2) {
@@ -317,6 +324,7 @@ fn a_lost_disk_costs_nothing_and_its_node_is_replaced() {
 /// Runs small clusters with a removal, a quorum change, a cancellation, a backup and a suspend, until one has restored
 /// a backup.
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn rings_are_correct_while_they_change() {
     let kinds: [fn(&Fault) -> bool; 5] = [
         |fault| matches!(fault, Fault::Remove(_)),
@@ -337,6 +345,7 @@ fn rings_are_correct_while_they_change() {
 
 /// A single-replica bucket writes without a log. The buckets are then rebalanced and get more replicas.
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn single_replica_data_survives_getting_more_replicas() {
     let [one, three] = [(1, 1, 1), (3, 2, 2)].map(|(n, w, r)| Quorum { n, w, r });
     let faults = vec![
@@ -362,6 +371,7 @@ fn single_replica_data_survives_getting_more_replicas() {
 
 /// With a quorum that lets reads miss writes, some must.
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_weak_quorum_is_detected() {
     let found = (1..=20).any(|seed| {
         let quorum = Quorum { n: 3, w: 1, r: 1 };
@@ -395,11 +405,13 @@ fn assert_fails_without(rule: Rule, message: &str) {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_board_that_follows_a_clock_ahead_is_detected() {
     assert_fails_without(Rule::ConfirmedTime, "periods close on time");
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_job_that_a_departed_client_pops_is_detected() {
     assert_fails_without(Rule::AbandonedPops, "jobs were lost");
 }
@@ -415,6 +427,7 @@ fn time_that_goes_back_is_detected() {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn full_disks_that_stop_reads_are_detected() {
     assert_fails_without(Rule::LogReserve, "reads continue on full disks");
 }
@@ -425,6 +438,7 @@ fn a_transaction_that_commits_up_to_a_limit_is_detected() {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn closings_that_a_move_displaces_are_detected() {
     assert_fails_without(Rule::ClosingsWait, "but its closings are");
 }
@@ -447,6 +461,7 @@ fn take_overs_among_busy_machines_are_detected() {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_command_that_silences_its_node_is_detected() {
     assert_fails_without(Rule::YieldingCommands, "long commands yield");
 }
@@ -549,11 +564,13 @@ fn the_layout_consensus_survives_failing_reads() {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_node_that_cannot_write_is_repaired_during_a_backup() {
     survive_bad_disk(Scenario::new(10_094, Some(3)).with_bad_disk());
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_node_that_cannot_open_a_log_is_repaired_during_a_backup() {
     survive_bad_disk(Scenario::new(1_020_320, None).with_http().with_bad_disk());
 }
@@ -564,6 +581,7 @@ fn a_damaged_node_starts_after_a_start_on_a_full_disk() {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_write_that_a_recovery_has_left_out_is_no_new_loss() {
     survive_bad_disk(Scenario::new(10_270, Some(3)).with_bad_disk());
 }
@@ -580,6 +598,7 @@ in_parts!(many_bad_disks_lose_nothing, u64, 1..=24, |seeds| {
 });
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn the_successors_of_a_stalled_owner_do_not_depose_each_other() {
     survive_bad_disk(Scenario::new(24_106, Some(3)).with_bad_disk());
 }

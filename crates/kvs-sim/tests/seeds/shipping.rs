@@ -99,18 +99,21 @@ fn fence_after(scenario: Scenario) -> Option<Fence> {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn lost_bases_are_noticed_and_replaced() {
     let run = ship_correctly(with_incident(Incident::LostBases));
     assert!(!run.world.shipping.progress().gaps.is_empty());
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_clone_forks_the_backup_until_an_operator_resolves_it() {
     let run = ship_correctly(with_incident(Incident::Clone));
     assert!(!run.world.shipping.progress().forks.is_empty());
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_switch_loses_no_write() {
     assert!(fence_after(with_incident(Incident::Switch)).is_some_and(|it| it != Fence::Skipped));
 }
@@ -150,6 +153,7 @@ fn shipping_without_held_entries_is_detected() {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn shipping_without_dirty_keys_is_detected() {
     assert_fails_without(Rule::DirtyKeys, "the latest replay equals the ring: record");
 }

@@ -48,6 +48,7 @@ fn load_and_kill(load: &mut Command, dir: &Path, growth: u64) {
 }
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_killed_load_resumes_without_duplicates() {
     for backend in backends() {
         // The `fs` backend, with one file per row, is slow.
