@@ -21,6 +21,7 @@ use crate::{PERIOD, until_some, until_true};
 const PLAYERS: u64 = 24;
 const COINS: i64 = 1_000;
 const TRADERS: u64 = 6;
+const KILLS_MAX: usize = 60;
 
 /// Gives each player coins, and the item with the player's number.
 fn open_market(cluster: &Cluster) {
@@ -180,7 +181,8 @@ fn an_operator_finds_and_resolves_the_payments_whose_home_is_lost() {
         let lines = node.run(&["ring", "transactions", "--json"]);
         lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     };
-    let transaction = until_some("no kill blocks a payment", || {
+    // A kill blocks a payment only by chance.
+    let transaction = (0..KILLS_MAX).find_map(|_| {
         let traders = Traders::start(&cluster.resp_addrs()[2..], pay);
         traders.progress();
         cluster[2].kill();
@@ -202,6 +204,7 @@ fn an_operator_finds_and_resolves_the_payments_whose_home_is_lost() {
         }
         locked
     });
+    let transaction = transaction.expect("no kill blocks a payment");
     let (node, id) = (&cluster[0], transaction["id"].as_str().unwrap());
     let key = transaction["keys"][0][1].as_str().unwrap();
     assert_contains(&node.run(&["ring", "status"]), &["\nintents ", "see `kvs ring transactions`"]);
