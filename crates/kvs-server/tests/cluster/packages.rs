@@ -14,6 +14,7 @@ use crate::support::stdout_of;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 #[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
 fn a_node_runs_from_the_installed_debian_package() {
     run("install.py", &["server"], 1);
 }
