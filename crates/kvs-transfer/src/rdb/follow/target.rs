@@ -136,22 +136,29 @@ async fn exchange(
     Ok((connection, reply))
 }
 
+/// Returns the last error once the node has answered no probe for `timeout`.
 async fn until_unresponsive(
     address: &Address,
     password: Option<&str>,
     timeout: Duration,
 ) -> ClientError {
+    let mut silent_since = None;
     loop {
         sleep(PROBE_PERIOD).await;
-        // Opening a connection waits for a reply.
-        if let Err(error) = Connection::open(address, password, timeout).await {
-            return error;
+        let since = *silent_since.get_or_insert_with(Instant::now);
+        // Opening a connection waits for a reply, but its handshake gives up after a few seconds, whatever the timeout.
+        match Connection::open(address, password, timeout).await {
+            Ok(_) => silent_since = None,
+            Err(error) if since.elapsed() >= timeout => return error,
+            Err(_) => {}
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use kvs_frontend::error::Failure;
 
     use super::*;
@@ -168,5 +175,17 @@ mod tests {
         });
         sent.await.unwrap();
         assert_eq!(tried, [5, 3, 2, 1, 1]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_is_too_busy_for_new_connections_gets_the_whole_timeout() {
+        let busy = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = busy.local_addr().unwrap().to_string().parse().unwrap();
+        for timeout in [PROBE_PERIOD, ONLY_NODE_TIMEOUT] {
+            let start = Instant::now();
+            until_unresponsive(&address, None, timeout).await;
+            let waited = start.elapsed();
+            assert!((timeout..timeout + 3 * PROBE_PERIOD).contains(&waited), "{waited:?}");
+        }
     }
 }
