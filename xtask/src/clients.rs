@@ -1,7 +1,9 @@
 //! Runs the `check` scripts of the client libraries in `clients/`.
 
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::thread;
 
 use crate::cargo::{Metadata, Profile};
 use crate::setup::{self, dotnet, libraries};
@@ -37,7 +39,7 @@ fn or_warn(installed: Result<PathBuf>) -> Option<PathBuf> {
     installed.ok()
 }
 
-/// Runs each client's script with the tools in `directories`, also after one has failed.
+/// Runs the clients' scripts with the tools in `directories`. They run at once, because each keeps only one core busy.
 fn check(
     metadata: &Metadata,
     directories: Vec<PathBuf>,
@@ -45,13 +47,16 @@ fn check(
     variables: &[(&str, PathBuf)],
 ) -> Result {
     let path = setup::path_with(directories)?;
-    let mut outcome = Ok(());
-    for language in LANGUAGES {
+    let run = |language: &str| {
         let mut command = Command::new("bash");
         command.current_dir(&metadata.workspace_root);
         command.arg(format!("clients/{language}/check")).arg(task);
         command.env("PATH", &path).envs(variables.iter().cloned());
-        outcome = outcome.and(sh::run(&mut command));
-    }
-    outcome
+        let log = metadata.target_directory.join(format!("{language}-client-{task}.log"));
+        sh::run_logged(&mut command, &log)
+    };
+    thread::scope(|scope| {
+        let scripts = LANGUAGES.map(|language| scope.spawn(move || run(language)));
+        scripts.into_iter().try_for_each(|it| it.join().unwrap_or_else(|why| resume_unwind(why)))
+    })
 }

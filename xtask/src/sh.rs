@@ -1,7 +1,8 @@
 //! Runs other programs. Each command is printed before it runs, and named in its error.
 
 use std::fmt::{Display, Write as _};
-use std::fs::File;
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
@@ -35,6 +36,21 @@ pub(crate) type Result<T = ()> = std::result::Result<T, Error>;
 /// Prints and runs a command, and fails if the command does.
 pub(crate) fn run(command: &mut Command) -> Result {
     let status = announce_and_run(command)?;
+    check_status(command, status)
+}
+
+/// Like [`run`], but writes the output to `log` and prints it at the end, so that several commands can run at once.
+pub(crate) fn run_logged(command: &mut Command, log: &Path) -> Result {
+    let failed = |e: io::Error| Error::at(log, e);
+    let file = File::create(log).map_err(failed)?;
+    command.stdin(Stdio::null()).stdout(file.try_clone().map_err(failed)?).stderr(file);
+    let status = announce_and_run(command)?;
+    let output = fs::read(log).map_err(failed)?;
+    eprint!("\n{}:\n{}", log.display(), String::from_utf8_lossy(&output));
+    check_status(command, status)
+}
+
+fn check_status(command: &Command, status: ExitStatus) -> Result {
     if status.success() {
         return Ok(());
     }
@@ -71,7 +87,7 @@ pub(crate) fn read(command: &mut Command) -> Result<String> {
 
 /// Waits until no other task has locked `path`, and locks it until the returned file is dropped.
 pub(crate) fn lock(path: &Path) -> Result<File> {
-    let failed = |e: std::io::Error| Error::at(path, e);
+    let failed = |e: io::Error| Error::at(path, e);
     let lock = File::create(path.with_added_extension("lock")).map_err(failed)?;
     if lock.try_lock().is_err() {
         eprintln!("another command is using {}; waiting for it", path.display());
@@ -85,7 +101,7 @@ fn announce_and_run(command: &mut Command) -> Result<ExitStatus> {
     command.status().map_err(|e| spawn_error(command, &e))
 }
 
-fn spawn_error(command: &Command, error: &std::io::Error) -> Error {
+fn spawn_error(command: &Command, error: &io::Error) -> Error {
     Error::Message(format!("cannot run `{}`: {error}", shown(command)))
 }
 
@@ -146,6 +162,15 @@ mod tests {
 
         let absent = run(&mut Command::new("no-such-program"));
         assert!(matches!(absent, Err(Error::Message(m)) if m.contains("`no-such-program`")));
+    }
+
+    #[test]
+    fn a_log_has_both_outputs_of_a_failed_command() {
+        let log = std::env::temp_dir().join(format!("xtask-{}.log", std::process::id()));
+        let failed = run_logged(Command::new("sh").args(["-c", "echo a; echo b >&2; false"]), &log);
+        assert!(matches!(failed, Err(Error::Message(m)) if m.contains("failed: exit status: 1")));
+        assert_eq!(fs::read_to_string(&log).unwrap(), "a\nb\n");
+        fs::remove_file(log).unwrap();
     }
 
     #[test]
