@@ -40,6 +40,7 @@ impl Args {
                 _ => (word.as_str(), None),
             };
             match (name, value) {
+                ("--rest-short", _) => args.tiers = args.tiers.max(Tiers::ShortSecond),
                 ("--rest", _) => args.tiers = args.tiers.max(Tiers::Second),
                 ("--all", _) => args.tiers = args.tiers.max(Tiers::FirstTwo),
                 ("--thorough", _) => args.tiers = Tiers::All,
@@ -103,7 +104,7 @@ impl Args {
             Tiers::First => {
                 words.extend(tiers::FIRST_BINARIES.iter().flat_map(|name| ["--test", name]));
             }
-            Tiers::Second | Tiers::FirstTwo => {}
+            Tiers::ShortSecond | Tiers::Second | Tiers::FirstTwo => {}
             Tiers::All if self.has_own_profile() => {}
             Tiers::All => words.extend([profile_flag, self.profile().name()]),
         }
@@ -202,6 +203,7 @@ mod tests {
         for (given, tiers) in [
             ("", Tiers::First),
             ("--expect-skips=none", Tiers::First),
+            ("--rest-short", Tiers::ShortSecond),
             ("--rest", Tiers::Second),
             ("--all", Tiers::FirstTwo),
             ("-p a", Tiers::FirstTwo),

@@ -50,7 +50,7 @@ pub(crate) fn run(args: &[OsString]) -> Result {
         phases.require("build", || run(pool.build()))?;
         phases.run("tests", || run(pool.tests()));
         if has_extras {
-            phases.run("list of the second tier", || pool.check_tiers());
+            phases.run("lists of tests", || pool.check_tiers());
             phases.run("doctests", || run(cargo_test(&["--doc"], &args)));
         }
         pool.print_slowest();
@@ -73,8 +73,8 @@ pub(crate) fn run(args: &[OsString]) -> Result {
     }
     phases.print();
     let skipped = skips.report(args.expected_skips.as_deref());
-    if args.tiers == Tiers::First {
-        eprintln!("{}", tiers::LEFT_OUT);
+    if let Some(left_out) = args.tiers.left_out() {
+        eprintln!("\n{left_out}");
     }
     phases.outcome().and(skipped)
 }

@@ -2,14 +2,18 @@
 //!
 //! `.config/nextest.toml` says how many slots of the pool each test takes, and which tests start first.
 
+use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs, thread};
 
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
 use super::args::Args;
 use super::tiers::{self, Tiers};
-use crate::cargo::{Metadata, cargo};
+use crate::cargo::{Metadata, cargo, without_incremental};
 use crate::sh::{self, Result};
 
 /// A CPU-bound test takes this many slots in `.config/nextest.toml`, and a test that mostly waits takes one.
@@ -24,6 +28,18 @@ pub(super) struct Pool {
     filters: Vec<String>,
     /// The JUnit report, which has the time of each test.
     report: PathBuf,
+}
+
+/// The output of `cargo nextest list`.
+#[derive(Deserialize)]
+struct Listing {
+    #[serde(rename = "rust-suites")]
+    binaries: BTreeMap<String, Binary>,
+}
+
+#[derive(Deserialize)]
+struct Binary {
+    testcases: BTreeMap<String, IgnoredAny>,
 }
 
 impl Pool {
@@ -69,11 +85,15 @@ impl Pool {
         command
     }
 
-    /// Checks the list of the second tier against the tests that have run.
+    /// Checks the lists of the tiers against the tests that have been built.
     pub(super) fn check_tiers(&self) -> Result {
-        let report = fs::read_to_string(&self.report).unwrap_or_default();
-        let tests = by_time(&report).into_iter().map(|(_, binary, test)| (binary, test));
-        tiers::check_list(&Vec::from_iter(tests))
+        let mut command = without_incremental(cargo(["nextest", "list", "--message-format=json"]));
+        let listing: Listing = serde_json::from_str(&sh::read(command.args(&self.targets))?)
+            .map_err(|e| format!("cannot read nextest's list of tests: {e}"))?;
+        let tests = listing.binaries.iter().flat_map(|(binary, it)| {
+            it.testcases.keys().map(|test| (binary.as_str(), test.as_str()))
+        });
+        tiers::check_lists(&Vec::from_iter(tests))
     }
 
     pub(super) fn print_slowest(&self) {
