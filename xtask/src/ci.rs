@@ -5,7 +5,7 @@ use std::env;
 use crate::cargo::{Metadata, cargo};
 use crate::phases::Phases;
 use crate::sh::{self, Error, Result};
-use crate::{clients, demo, setup, sizes, test, tidy};
+use crate::{clients, setup, sizes, test, tidy};
 
 /// Runs the steps in order until one fails. The tests run last, so that their result stays on screen.
 pub(crate) fn run(no_test: bool) -> Result {
@@ -27,7 +27,6 @@ fn checks(metadata: &Metadata, phases: &mut Phases) -> Result {
     phases.require("client lints", || clients::lint(metadata))?;
     phases.require("setup", || setup::ready(metadata, setup::Build::Any))?;
     phases.require("lints", lints)?;
-    phases.require("build without C++", build_without_cpp)?;
     phases.require("documentation", documentation)?;
     phases.require("dependencies", dependencies)
 }
@@ -35,16 +34,6 @@ fn checks(metadata: &Metadata, phases: &mut Phases) -> Result {
 fn lints() -> Result {
     let what = ["clippy", "--workspace", "--all-features", "--all-targets"];
     sh::run(cargo(what).args(["--", "-D", "warnings"]))
-}
-
-/// Checks the pure-Rust builds: the demo, the library with the command line, and the server.
-fn build_without_cpp() -> Result {
-    let check = |packages: &[&str], features| {
-        sh::run(cargo(["check", "--no-default-features", "--features", features]).args(packages))
-    };
-    check(&demo::SMALL, "fjall")?;
-    check(&["-p", "kvs-store", "-p", "kvs-server"], "fjall")?;
-    check(&["-p", "kvs-server"], "fjall,server")
 }
 
 fn documentation() -> Result {

@@ -7,7 +7,7 @@ use crate::cargo::{Metadata, Profile, cargo, without_incremental};
 use crate::phases::Phases;
 use crate::setup::libraries;
 use crate::sh::{self, Result};
-use crate::{clients, sizes};
+use crate::{clients, demo, sizes};
 
 mod args;
 mod needs;
@@ -71,12 +71,26 @@ pub(crate) fn run(args: &[OsString]) -> Result {
             None => skips.add("libraries", "clients", "Python or Node.js is missing"),
         });
     }
+    if has_extras && args.tiers != Tiers::ShortSecond {
+        phases.run("builds without C++", build_without_cpp);
+    }
     phases.print();
     let skipped = skips.report(args.expected_skips.as_deref());
     if let Some(left_out) = args.tiers.left_out() {
         eprintln!("\n{left_out}");
     }
     phases.outcome().and(skipped)
+}
+
+/// Checks the pure-Rust builds: the demo, the library with the command line, and the server.
+fn build_without_cpp() -> Result {
+    let check = |packages: &[&str], features| {
+        let check = cargo(["check", "--no-default-features", "--features", features]);
+        sh::run(without_incremental(check).args(packages))
+    };
+    check(&demo::SMALL, "fjall")?;
+    check(&["-p", "kvs-store", "-p", "kvs-server"], "fjall")?;
+    check(&["-p", "kvs-server"], "fjall,server")
 }
 
 /// Runs every example, also after one has failed.

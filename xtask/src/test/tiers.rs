@@ -21,7 +21,8 @@ It left out:
 `cargo xtask test --rest` runs those.";
 
 const NOT_IN_SHORT_SECOND: &str = "\
-This run left out the tests in .config/long-tests.txt. `cargo xtask test --rest` includes them.";
+This run left out the tests in .config/long-tests.txt, and the builds without C++.
+`cargo xtask test --rest` includes them.";
 
 const SECOND: List = List {
     path: ".config/second-tier.txt",
