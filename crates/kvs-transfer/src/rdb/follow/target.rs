@@ -11,7 +11,8 @@ use kvs::{BoxStream, Database, Kvs, Value};
 use kvs_frontend::error::Result;
 use kvs_frontend::message::one_line;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::protocol::{Reply, Request};
 use super::status::{Monitor, OUTAGE_MAX};
@@ -19,7 +20,7 @@ use crate::rdb::redis_type::RedisType;
 
 /// A write to a large key may take minutes. So a node gets long to reply, as long as it answers a ping this often.
 const PROBE_PERIOD: Duration = Duration::from_secs(3);
-/// The timeout of that ping if there is no other node to try. Abandoning a busy node's request may cost a new snapshot.
+/// How long pings may fail if there is no other node to try. Abandoning a busy node's request may cost a new snapshot.
 const ONLY_NODE_TIMEOUT: Duration = Duration::from_secs(120);
 const BACKOFF: Backoff = Backoff::from_millis(20, 500);
 
@@ -136,7 +137,7 @@ async fn exchange(
     Ok((connection, reply))
 }
 
-/// Returns the last error once the node has answered no probe for `timeout`.
+/// Returns an error once the node has stopped listening, or has answered no ping for `timeout`.
 async fn until_unresponsive(
     address: &Address,
     password: Option<&str>,
@@ -149,10 +150,16 @@ async fn until_unresponsive(
         // Opening a connection waits for a reply, but its handshake gives up after a few seconds, whatever the timeout.
         match Connection::open(address, password, timeout).await {
             Ok(_) => silent_since = None,
-            Err(error) if since.elapsed() >= timeout => return error,
-            Err(_) => {}
+            Err(_) if since.elapsed() < timeout && is_listening(address).await => {}
+            Err(error) => return error,
         }
     }
+}
+
+/// Tells a busy node from a dead one: its operating system still accepts connections.
+async fn is_listening(address: &Address) -> bool {
+    let connect = TcpStream::connect((address.host.as_str(), address.port));
+    matches!(timeout(PROBE_PERIOD, connect).await, Ok(Ok(_)))
 }
 
 #[cfg(test)]
@@ -160,6 +167,7 @@ mod tests {
     use std::net::TcpListener;
 
     use kvs_frontend::error::Failure;
+    use tokio::net::TcpSocket;
 
     use super::*;
 
@@ -187,5 +195,15 @@ mod tests {
             let waited = start.elapsed();
             assert!((timeout..timeout + 3 * PROBE_PERIOD).contains(&waited), "{waited:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_does_not_listen_fails_its_first_ping() {
+        let closed = TcpSocket::new_v4().unwrap();
+        closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let address = closed.local_addr().unwrap().to_string().parse().unwrap();
+        let start = Instant::now();
+        until_unresponsive(&address, None, ONLY_NODE_TIMEOUT).await;
+        assert!(start.elapsed() < 4 * PROBE_PERIOD, "{:?}", start.elapsed());
     }
 }
