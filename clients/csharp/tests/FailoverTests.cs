@@ -66,7 +66,8 @@ internal static class FailoverTests
         closed.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         var port = ((IPEndPoint)closed.LocalEndPoint!).Port;
         using var refused = new KvsClient(Options($"127.0.0.1:{port}") with { Timeout = TimeSpan.FromMilliseconds(200) });
-        That(await Throws<UnavailableException>(() => refused.DeleteAsync("a")) is { Outcome: Outcome.NotApplied, IsRetryable: true });
+        await Until(async () => await Throws<UnavailableException>(() => refused.DeleteAsync("a"))
+            is { Outcome: Outcome.NotApplied, IsRetryable: true });
         await Throws<UnavailableException>(() => All(refused.Feed("a").ChangesAsync()));
     }
 

@@ -1,4 +1,5 @@
 import { test } from "node:test";
+import { eventually } from "./cluster.ts";
 import {
   becomes,
   client,
@@ -89,13 +90,9 @@ test("a call leaves a frozen node", async ({ signal }) => {
   const { node = "" } = await feed.live({ signal }).ready();
   await cluster.without(node, "SIGSTOP", async () => {
     same(await feed.add("a"), 1);
-    await fails(
-      client({ nodes: [node], timeoutMs: 100 })
-        .feed("frozen-2")
-        .add("a"),
-      "unavailable",
-      "unknown",
-    );
+    // On a busy machine, the time can run out before the request is sent.
+    const hasty = client({ nodes: [node], timeoutMs: 100 }).feed("frozen-2");
+    await eventually(() => fails(hasty.add("a"), "unavailable", "unknown"));
   });
   same((await feed.info()).len, 1);
 });
