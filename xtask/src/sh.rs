@@ -44,6 +44,7 @@ pub(crate) fn run_logged(command: &mut Command, log: &Path) -> Result {
     let failed = |e: io::Error| Error::at(log, e);
     let file = File::create(log).map_err(failed)?;
     command.stdin(Stdio::null()).stdout(file.try_clone().map_err(failed)?).stderr(file);
+    eprintln!("writing {}", log.display());
     let status = announce_and_run(command)?;
     let output = fs::read(log).map_err(failed)?;
     eprint!("\n{}:\n{}", log.display(), String::from_utf8_lossy(&output));
