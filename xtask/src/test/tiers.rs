@@ -21,8 +21,7 @@ It left out:
 `cargo xtask test --rest` runs those.";
 
 const NOT_IN_SHORT_SECOND: &str = "\
-This run left out the tests in .config/long-tests.txt, and the builds without C++.
-`cargo xtask test --rest` includes them.";
+`cargo xtask test --rest` also runs the tests in .config/long-tests.txt, and checks the pure-Rust builds.";
 
 const SECOND: List = List {
     path: ".config/second-tier.txt",
@@ -47,7 +46,7 @@ pub(super) enum Tiers {
 }
 
 impl Tiers {
-    /// Returns the last lines of a run that covers less than its reader may expect.
+    /// Returns the note that says what a run has left out.
     pub(super) fn left_out(self) -> Option<&'static str> {
         match self {
             Self::First => Some(NOT_IN_FIRST),
@@ -68,14 +67,12 @@ impl Tiers {
         }
     }
 
-    /// Returns the arguments of a test binary that select these tiers. A binary can only match parts of names, so a list
-    /// may skip a few more tests, and the second tier includes the first.
+    /// Returns the arguments of a test binary that select these tiers. A binary can only match parts of names, so the
+    /// first tier may skip a few more tests, and the second tier includes the first and the long tests.
     pub(super) fn for_harness(self) -> Vec<&'static str> {
-        let skip = |list: List| list.entries().flat_map(|(_, part)| ["--skip", part]).collect();
         match self {
-            Self::First => skip(SECOND),
-            Self::ShortSecond => skip(LONG),
-            Self::Second | Self::FirstTwo => Vec::new(),
+            Self::First => SECOND.entries().flat_map(|(_, part)| ["--skip", part]).collect(),
+            Self::ShortSecond | Self::Second | Self::FirstTwo => Vec::new(),
             Self::All => vec!["--include-ignored"],
         }
     }
