@@ -9,7 +9,6 @@ use std::process::Command;
 use std::{env, fs, thread};
 
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 
 use super::args::Args;
 use super::tiers::{self, Tiers};
@@ -39,7 +38,12 @@ struct Listing {
 
 #[derive(Deserialize)]
 struct Binary {
-    testcases: BTreeMap<String, IgnoredAny>,
+    testcases: BTreeMap<String, Test>,
+}
+
+#[derive(Deserialize)]
+struct Test {
+    ignored: bool,
 }
 
 impl Pool {
@@ -85,13 +89,14 @@ impl Pool {
         command
     }
 
-    /// Checks the lists of the tiers against the tests that have been built.
+    /// Checks the lists of the tiers against the built tests of the first two tiers.
     pub(super) fn check_tiers(&self) -> Result {
         let mut command = without_incremental(cargo(["nextest", "list", "--message-format=json"]));
         let listing: Listing = serde_json::from_str(&sh::read(command.args(&self.targets))?)
             .map_err(|e| format!("cannot read nextest's list of tests: {e}"))?;
         let tests = listing.binaries.iter().flat_map(|(binary, it)| {
-            it.testcases.keys().map(|test| (binary.as_str(), test.as_str()))
+            let tests = it.testcases.iter().filter(|(_, test)| !test.ignored);
+            tests.map(|(name, _)| (binary.as_str(), name.as_str()))
         });
         tiers::check_lists(&Vec::from_iter(tests))
     }
