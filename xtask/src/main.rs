@@ -72,8 +72,9 @@ enum Task {
     },
     /// Run the first tier of the tests. `--all` adds the second tier, and `--thorough` also the third.
     ///
-    /// `--rest` runs only the second tier, and `--rest-short` leaves out its long tests. Arguments of `cargo test`, such
-    /// as `-p CRATE` or a name, always select from both of the first two tiers. `-p` builds only that crate.
+    /// `--rest` runs only the second tier, and `--rest-short` also skips its long tests and the pure-Rust builds.
+    /// Arguments of `cargo test`, such as `-p CRATE` or a name, always select from both of the first two tiers. `-p`
+    /// builds only that crate.
     ///
     /// Uses cargo-nextest if it is installed. `--expect-skips=root,browser` fails the run if tests are skipped for lack
     /// of anything else (libraries, redis, seaweedfs, nginx, packaging), and `--expect-skips=none` if any are.

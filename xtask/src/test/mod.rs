@@ -25,8 +25,8 @@ Running the first tier of the tests. The first run takes about 15 minutes on two
 and longer without cargo-nextest and micromamba.
 --all adds the other tests, and -p CRATE builds and tests one crate.";
 
-/// Runs the tests. The second tier also has the doctests, the examples and the clients' tests, unless there are arguments
-/// for cargo. Only a failed setup or build stops the run.
+/// Runs the tests. The second tier also has the doctests, the examples, the clients' tests and the pure-Rust builds,
+/// unless there are arguments for cargo. Only a failed setup or build stops the run.
 pub(crate) fn run(args: &[OsString]) -> Result {
     let args = Args::parse(args)?;
     if args.tiers == Tiers::First {
@@ -72,7 +72,7 @@ pub(crate) fn run(args: &[OsString]) -> Result {
         });
     }
     if has_extras && args.tiers != Tiers::ShortSecond {
-        phases.run("builds without C++", build_without_cpp);
+        phases.run("pure-Rust builds", build_without_cpp);
     }
     phases.print();
     let skipped = skips.report(args.expected_skips.as_deref());
