@@ -5,6 +5,7 @@ resources:
   - services.yaml
   - statefulset.yaml
   - disruption-budget.yaml
+  - restart.yaml
 images:
   # Replace this with the image that you built from deploy/Dockerfile.
   - name: kvs

@@ -19,6 +19,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: kvs
+        kvs/node-protocol: "10"
     spec:
       automountServiceAccountToken: false
       # Service links would add variables that start with KVS_, like the node's settings.
@@ -115,10 +116,10 @@ spec:
                       fi
                       reasons=
                       if printf '%s\n' "$status" | grep -q '^safe to stop  *yes'; then return; fi
-                      # Waiting can't change the quorum or the feature level. Such rings wait for the other reasons, and for all members to be up.
+                      # Waiting can't change the quorum. Such rings wait for the other reasons, and for all members to be up.
                       reasons=$(
                         printf '%s\n' "$status" | sed -n 's/^safe to stop  *no: //p' | sed 's/; /\n/g' |
-                          sed '/the quorum needs every replica/d; /kvs ring upgrade/d'
+                          sed '/the quorum needs every replica/d'
                         printf '%s\n' "$status" | sed -En 's/^not ready +//p; s/^([^ ]+) .* [0-9]+ +(suspect|down|recovering) .*/\1 is \2/p'
                       )
                     }

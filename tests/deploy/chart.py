@@ -13,8 +13,7 @@ import subprocess
 import sys
 import tempfile
 import urllib.request
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -70,8 +69,35 @@ def check_templates() -> None:
     assert "'--backup-continuous', '--standby-delay=1h', '--standby-of=s3://a'" in standby
     encrypted = str(render({"backup": {"to": "s3://b", "keySecret": "key"}}))
     assert "{'name': 'KVS_BACKUP_KEY_FILE', 'value': '/backup-key/backup.key'}" in encrypted
-    assert "scores-safe-to-stop" not in render({"safeToStop": {"upgradeSeconds": 0}})
-    assert "scores-safe-to-stop" not in render({"replicas": 1, "quorum": "1,1,1"})
+    assert "Role" not in render({"restartJob": {"image": ""}})
+    assert "Role" not in render({"replicas": 1, "quorum": "1,1,1"})
+
+
+def check_restart_job(objects: Object) -> None:
+    """The job selects exactly the release's pods of other node protocols, and may delete only the release's pods."""
+    [job] = [it for name, it in objects.items() if name.startswith("scores-restart-")]
+    pod = job["spec"]["template"]["spec"]
+    [selector] = [it.removeprefix("--selector=") for it in pod["containers"][0]["command"] if it.startswith("--selector=")]
+
+    def is_deleted(labels: Object) -> bool:
+        terms = re.findall(r"([^,!=]+)(!?=)([^,]+)", selector)
+        return all((labels.get(key) == value) == (operator == "=") for key, operator, value in terms)
+
+    labels = objects["StatefulSet"]["spec"]["template"]["metadata"]["labels"]
+    transport = (DEPLOY.parent / "crates/kvs-rng/src/transport/config.rs").read_text()
+    assert f"PROTOCOL: u16 = {labels['kvs/node-protocol']};" in transport, "update the node protocol in Chart.yaml"
+    assert not is_deleted(labels) and not is_deleted({}) and not is_deleted({"app.kubernetes.io/name": "other"})
+    # The pods of 0.1.3 have no protocol label.
+    assert is_deleted(objects["StatefulSet"]["spec"]["selector"]["matchLabels"])
+    assert is_deleted(labels | {"kvs/node-protocol": "9"})
+
+    [subject], role = objects["RoleBinding"]["subjects"], objects["Role"]
+    assert pod["serviceAccountName"] == subject["name"] == objects["ServiceAccount"]["metadata"]["name"]
+    assert objects["RoleBinding"]["roleRef"]["name"] == role["metadata"]["name"] and "automountServiceAccountToken" not in pod
+    rights = [(rule["verbs"], rule.get("resourceNames")) for rule in role["rules"]]
+    assert rights == [(["list"], None), (["delete"], ["scores-0", "scores-1", "scores-2"])]
+    # Kubernetes refuses to change a job.
+    assert job["metadata"]["name"] not in render(VALUES | {"nodeSelector": {"disk": "ssd"}})
 
 
 def render(values: Object) -> Object:
@@ -207,39 +233,25 @@ def check_metrics(objects: Object) -> None:
         assert "kvs_build_info" in until("a scrape", lambda: get(address, endpoint, ca, headers))
 
 
-@contextmanager
-def waiting(job: Process, reason: str) -> Iterator["subprocess.Popen[bytes]"]:
-    """Starts a job, and waits until it prints the reason."""
-    log = root / "job.log"
-    with log.open("w") as output, running(*job, stdout=output) as process:
-        until(f"the job prints: {reason}", lambda: reason in log.read_text())
-        yield process
-
-
 def check_rollout(last_node: "subprocess.Popen[bytes]", last_pod: Process) -> None:
-    """The upgrade job and the preStop hook wait while the last pod is down, but not past their deadlines."""
+    """The preStop hook waits while the last pod is down, but not past its deadline."""
 
-    def hooks(seconds: int) -> tuple[Process, Process, Process]:
-        objects = render(VALUES | {"safeToStop": {"upgradeSeconds": seconds, "podSeconds": seconds}})
-        job, workload = objects["scores-safe-to-stop"], objects["StatefulSet"]
-        assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade,pre-rollback"
+    def hook(seconds: int, ordinal: int) -> Process:
+        workload = render(VALUES | {"safeToStop": {"podSeconds": seconds}})["StatefulSet"]
         assert workload["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] >= seconds + 80
-        return process_of(job, 0), process_of(workload, 1, pre_stop=True), process_of(workload, 2, pre_stop=True)
+        return process_of(workload, ordinal, pre_stop=True)
 
     last_node.terminate()
     last_node.wait(TIMEOUT_S)
-    reason = "scores-2 does not answer"
-    for command, env in hooks(1)[:2]:
+    with running(*hook(10 * TIMEOUT_S, 1)) as healthy:
+        command, env = hook(1, 1)
         done = subprocess.run(command, env=env, text=True, capture_output=True, timeout=TIMEOUT_S)
-        assert done.returncode == 1 and reason in done.stdout, done
-
-    job, stop_healthy, stop_broken = hooks(10 * TIMEOUT_S)
-    with running(*stop_broken) as broken:
-        assert broken.wait(TIMEOUT_S) == 0
-    with running(*stop_healthy) as healthy, waiting(job, reason) as upgrade:
-        assert healthy.poll() is None and upgrade.poll() is None
+        assert done.returncode == 1 and "scores-2 does not answer" in done.stdout, done
+        with running(*hook(10 * TIMEOUT_S, 2)) as broken:
+            assert broken.wait(TIMEOUT_S) == 0
+        assert healthy.poll() is None
         pods.enter_context(running(*last_pod))
-        assert healthy.wait(TIMEOUT_S) == 0 and upgrade.wait(TIMEOUT_S) == 0
+        assert healthy.wait(TIMEOUT_S) == 0
 
 
 with tempfile.TemporaryDirectory() as scratch, ExitStack() as pods:
@@ -253,6 +265,7 @@ with tempfile.TemporaryDirectory() as scratch, ExitStack() as pods:
         "s3": {"AWS_ACCESS_KEY_ID": "unused", "AWS_SECRET_ACCESS_KEY": "unused"},
     }
     release = render(VALUES)
+    check_restart_job(release)
     processes = [process_of(release["StatefulSet"], n) for n in range(release["StatefulSet"]["spec"]["replicas"])]
     nodes = [pods.enter_context(running(*process)) for process in processes]
     # Helm starts the job before the pods are ready.

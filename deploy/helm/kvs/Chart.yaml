@@ -5,3 +5,6 @@ type: application
 version: 0.1.3
 appVersion: 0.1.3
 kubeVersion: ">=1.30.0-0"
+annotations:
+  # The node protocol of appVersion. All pods restart together when it changes.
+  nodeProtocol: "10"

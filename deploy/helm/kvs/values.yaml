@@ -3,7 +3,7 @@
 image:
   # Required: where you pushed the image of deploy/Dockerfile.
   repository: ""
-  # Default: the chart's appVersion.
+  # Default: the chart's appVersion. Another version must have the same node protocol.
   tag: ""
   # The names of secrets for a private registry.
   pullSecrets: []
@@ -13,14 +13,14 @@ replicas: 3
 # N,W,R of a new cluster: replicas of each key, write quorum and read quorum.
 quorum: 3,2,2
 
-# How long to wait until `kvs ring status` shows `safe to stop  yes`. 0 turns a wait off.
 safeToStop:
-  # Before `helm upgrade` or `helm rollback` changes anything. Then the command fails. Keep this below Helm's --timeout.
-  # Set it to 0 for an upgrade that repairs a broken pod, or that changes `tls.clients` or `secret`: the job would ask the old
-  # pods with the new settings.
-  upgradeSeconds: 240
-  # Before each pod stops. Then the pod stops anyway.
+  # How long a stopping pod waits until `kvs ring status` shows `safe to stop  yes`. Then it stops anyway. 0 turns the wait off.
   podSeconds: 120
+
+# A job that restarts all pods together if an upgrade changes the node protocol. It may list pods, and delete those of this release.
+restartJob:
+  # An image with kubectl. If this is empty, the chart has neither the job nor its role, and you must delete the pods yourself.
+  image: registry.k8s.io/kubectl:v1.34.0
 
 # The secret with the entries `cluster.key` and `password`. It is mounted at /etc/kvs. Default: NAME.
 secret: ""

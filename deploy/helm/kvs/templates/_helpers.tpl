@@ -19,6 +19,11 @@
 {{/* What the pods of the nodes and of the jobs share. */}}
 {{- define "kvs.pod" -}}
 automountServiceAccountToken: false
+{{ include "kvs.podWithToken" . }}
+{{- end }}
+
+{{/* The same, for a pod that calls Kubernetes. */}}
+{{- define "kvs.podWithToken" -}}
 # Service links would add variables that start with KVS_, like the node's settings.
 enableServiceLinks: false
 securityContext:
@@ -47,10 +52,36 @@ tolerations: {{ toJson . }}
 {{- define "kvs.container" -}}
 {{- $repository := required "set image.repository to where you pushed the kvs image" .Values.image.repository -}}
 image: {{ printf "%s:%s" $repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{ include "kvs.containerSecurity" . }}
+{{- end }}
+
+{{- define "kvs.containerSecurity" -}}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/* The pod of the job that restarts the pods of other node protocols. */}}
+{{- define "kvs.restartPod" -}}
+{{ include "kvs.podWithToken" . }}
+serviceAccountName: {{ .Release.Name }}-restart
+restartPolicy: OnFailure
+containers:
+  - name: restart
+    image: {{ quote .Values.restartJob.image }}
+    {{- include "kvs.containerSecurity" . | nindent 4 }}
+    command:
+      - kubectl
+      - delete
+      - pods
+      - --selector=app.kubernetes.io/name={{ .Release.Name }},kvs/node-protocol!={{ .Chart.Annotations.nodeProtocol }}
+      # Cuts the preStop hooks short, which would wait for each other.
+      - --now
+      - --wait=false
+    resources:
+      requests: { cpu: 100m, memory: 128Mi }
+      limits: { memory: 128Mi }
 {{- end }}
 
 {{/*
@@ -97,7 +128,7 @@ volumes:
   {{- end }}
 {{- end }}
 
-{{/* The shell function that the upgrade job and the preStop hook share. */}}
+{{/* The shell function with which the preStop hook asks a node. */}}
 {{- define "kvs.ask" -}}
 # Sets $reasons to the reasons not to stop a node, one per line. Fails if the node gives no status.
 ask() {
@@ -107,30 +138,13 @@ ask() {
   fi
   reasons=
   if printf '%s\n' "$status" | grep -q '^safe to stop  *yes'; then return; fi
-  # Waiting can't change the quorum or the feature level. Such rings wait for the other reasons, and for all members to be up.
+  # Waiting can't change the quorum. Such rings wait for the other reasons, and for all members to be up.
   reasons=$(
     printf '%s\n' "$status" | sed -n 's/^safe to stop  *no: //p' | sed 's/; /\n/g' |
-      sed '/the quorum needs every replica/d; /kvs ring upgrade/d'
+      sed '/the quorum needs every replica/d'
     printf '%s\n' "$status" | sed -En 's/^not ready +//p; s/^([^ ]+) .* [0-9]+ +(suspect|down|recovering) .*/\1 is \2/p'
   )
 }
-{{- end }}
-
-{{/* The script of the upgrade job. It asks any node behind the service. */}}
-{{- define "kvs.beforeUpgrade" -}}
-{{ include "kvs.ask" . }}
-deadline=$(($(date +%s) + {{ int .Values.safeToStop.upgradeSeconds }}))
-printed=
-until ask --connect={{ include "kvs.host" . }}:6380 && [ -z "$reasons" ]; do
-  [ "$reasons" = "$printed" ] || printf 'waiting until it is safe to stop a pod:\n%s\n' "$reasons"
-  printed=$reasons
-  if [ "$(date +%s)" -ge "$deadline" ]; then
-    echo 'It is not safe to stop a pod, so nothing was changed. To repair a broken pod, or to change tls.clients or secret,'
-    echo 'run helm upgrade with --set safeToStop.upgradeSeconds=0, or helm rollback with --no-hooks.'
-    exit 1
-  fi
-  sleep 1
-done
 {{- end }}
 
 {{/* The script of the preStop hook. It asks the pod's own node. */}}

@@ -19,6 +19,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: {{ .Release.Name }}
+        kvs/node-protocol: {{ quote .Chart.Annotations.nodeProtocol }}
       {{- with .Values.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}
