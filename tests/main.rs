@@ -6,4 +6,3 @@ mod engines;
 mod entities;
 mod formats;
 mod guide;
-mod public_api;

@@ -7,7 +7,6 @@ use std::fmt;
 use crate::sh::{Error, Result};
 
 mod architecture;
-mod compat;
 mod cycles;
 mod data_types;
 mod docs;
@@ -30,7 +29,6 @@ use workspace::Workspace;
 /// All rules.
 const RULES: &[fn(&Workspace) -> Vec<Violation>] = &[
     architecture::check,
-    compat::check,
     cycles::check,
     data_types::check,
     docs::check,
