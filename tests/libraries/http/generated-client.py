@@ -37,7 +37,7 @@ def file(content):
 
 
 ring = get_ring.sync(client=client)
-assert (ring.state, len(ring.members)) == (models.RingState.EFFECTIVE, 1), ring
+assert (ring.state, len(ring.members)) == (models.RingState.HEALTHY, 1), ring
 
 # A name with a slash, a header, a nullable field, and both success statuses.
 for _ in range(2):

@@ -196,9 +196,9 @@ fn ring(
             r: status.quorum.r.into(),
         },
         state: match status.state {
-            cluster::RingState::Unsatisfied => RingState::Unsatisfied,
+            cluster::RingState::NoQuorum => RingState::NoQuorum,
             cluster::RingState::ReadOnly => RingState::Readonly,
-            cluster::RingState::Effective => RingState::Effective,
+            cluster::RingState::Healthy => RingState::Healthy,
         },
         unavailable_buckets: status.unavailable_buckets.iter().map(|bucket| bucket.0).collect(),
         intents: None,

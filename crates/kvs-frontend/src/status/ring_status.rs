@@ -101,11 +101,11 @@ impl RingStatus {
         let mut disks = self.members.iter().filter_map(|member| member.disk.as_ref());
         let has_bad_disk = disks.any(|disk| disk.stall.is_some() || disk.damage.is_some());
         match self.state {
-            RingState::Unsatisfied => "no quorum",
+            RingState::NoQuorum => "no quorum",
             RingState::Readonly => "read-only",
-            RingState::Effective if !self.unavailable_buckets.is_empty() => "partly unavailable",
-            RingState::Effective if has_bad_disk || !self.problems.is_empty() => "degraded",
-            RingState::Effective => "healthy",
+            RingState::Healthy if !self.unavailable_buckets.is_empty() => "partly unavailable",
+            RingState::Healthy if has_bad_disk || !self.problems.is_empty() => "degraded",
+            RingState::Healthy => "healthy",
         }
     }
 
@@ -217,23 +217,23 @@ pub struct QuorumStatus {
 
 /// Whether a ring can serve reads and writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "snake_case")]
 pub enum RingState {
     /// No quorum: too few members are up to read all keys.
-    Unsatisfied,
+    NoQuorum,
     /// All keys can be read, but not all can be written.
     Readonly,
     /// Healthy: all keys can be read and written.
-    Effective,
+    Healthy,
 }
 
 impl RingState {
     /// Returns the JSON name.
     pub fn name(self) -> &'static str {
         match self {
-            Self::Unsatisfied => "unsatisfied",
+            Self::NoQuorum => "no_quorum",
             Self::Readonly => "readonly",
-            Self::Effective => "effective",
+            Self::Healthy => "healthy",
         }
     }
 }
@@ -340,7 +340,7 @@ mod tests {
 
     #[test]
     fn names_match_the_json() {
-        for state in [RingState::Unsatisfied, RingState::Readonly, RingState::Effective] {
+        for state in [RingState::NoQuorum, RingState::Readonly, RingState::Healthy] {
             assert_eq!(json!(state), state.name());
         }
         let states =
@@ -372,7 +372,7 @@ mod tests {
     #[test]
     fn cluster_fields_are_optional() {
         let standalone = json!({
-            "state": "effective",
+            "state": "healthy",
             "quorum": { "n": 1, "w": 1, "r": 1 },
             "members": [{ "name": "n1" }],
         });

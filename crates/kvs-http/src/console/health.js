@@ -2,7 +2,7 @@
 
 import { count, time, timeOfDay } from "./dom.js";
 
-const STATES = { readonly: ["read-only", "fair"], unsatisfied: ["no quorum", "bad"] };
+const STATES = { readonly: ["read-only", "fair"], no_quorum: ["no quorum", "bad"] };
 const NAMED_BUCKETS_MAX = 10;
 const REMOVE_ADVICE = "remove it under “Change the ring” and tick “Permanently lost”";
 
@@ -24,7 +24,7 @@ const diskProblems = ({ name, disk }) => [
 export function badge(not_ready, ring) {
   if (!ring) return ["starting", "fair"];
   if (!ring.members.some(({ id }) => id === ring.node)) return ["not in the ring", "fair"];
-  if (ring.state !== "effective") return STATES[ring.state] ?? [ring.state, "fair"];
+  if (ring.state !== "healthy") return STATES[ring.state] ?? [ring.state, "fair"];
   for (const [state, colour] of [["down", "bad"], ["suspect", "fair"], ["recovering", "fair"]]) {
     const members = ring.members.filter((member) => member.state === state).length;
     if (members) return [`degraded: ${count(members, "node")} ${state}`, colour];

@@ -101,7 +101,7 @@ async function checkHealth() {
     last = { ring, at: Date.now() };
     // The default cluster name would repeat the product's.
     cluster.textContent = ring?.cluster_name === "kvs" ? "" : ring?.cluster_name ?? "";
-    is_serving = !not_ready && ring?.state === "effective";
+    is_serving = !not_ready && ring?.state === "healthy";
     badge = health.badge(not_ready, ring);
     found = [...health.problems(not_ready, ring, user.admin), ...(refresh_error ? [`This view is not up to date: ${refresh_error.message}`] : [])];
   } catch (error) {

@@ -447,7 +447,7 @@ const LABELS: &[(&str, &str)] = &[
         "`certificate`: `client`, `node`, `ca`; without TLS `none`, whose value is infinite",
     ),
     ("kvs_disk_oldest_call_seconds", "`call`: `read`, `write`, `sync`"),
-    ("kvs_ring_state", "`state`: `effective`, `readonly`, `unsatisfied`"),
+    ("kvs_ring_state", "`state`: `healthy`, `readonly`, `no_quorum`"),
     ("kvs_ring_member_up", "`peer`, `name`"),
     ("kvs_ring_member_buckets", "`peer`, `name`"),
     ("kvs_ring_member_hints", "`peer`, `name`"),

@@ -175,9 +175,9 @@ fn engine(stats: &EngineStats) {
 
 fn ring(status: &Status) {
     for (state, name) in [
-        (RingState::Effective, "effective"),
+        (RingState::Healthy, "healthy"),
         (RingState::ReadOnly, "readonly"),
-        (RingState::Unsatisfied, "unsatisfied"),
+        (RingState::NoQuorum, "no_quorum"),
     ] {
         gauge!("kvs_ring_state", "state" => name).set(u8::from(status.state == state));
     }

@@ -15,7 +15,7 @@ impl Node for Fake {
     }
 
     fn ring(&self) -> BoxFuture<'_, Value> {
-        async { json!({ "state": "effective" }) }.boxed()
+        async { json!({ "state": "healthy" }) }.boxed()
     }
 }
 
@@ -39,7 +39,7 @@ async fn health_checks_report_readiness() {
     let unready = (503, r#"{"error":"no majority","code":"unavailable"}"#.into());
     assert_eq!(get(&listening, "/readyz", "").await, unready);
     assert_eq!(get(&listening, "/healthz", "").await.0, 200);
-    let ring = (200, r#"{"state":"effective"}"#.into());
+    let ring = (200, r#"{"state":"healthy"}"#.into());
     assert_eq!(get(&listening, "/v1/ring", "").await, ring);
     assert_eq!(get(&listening, "/nowhere", "").await.0, 404);
 }

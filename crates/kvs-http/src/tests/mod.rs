@@ -90,7 +90,7 @@ impl Node for SingleNode {
 
     fn ring(&self) -> BoxFuture<'_, Value> {
         let quorum = json!({ "n": 1, "w": 1, "r": 1 });
-        async move { json!({ "state": "effective", "quorum": quorum, "members": [] }) }.boxed()
+        async move { json!({ "state": "healthy", "quorum": quorum, "members": [] }) }.boxed()
     }
 
     fn kvs(&self) -> Option<Kvs> {

@@ -93,7 +93,7 @@ async fn introspection_commands_describe_the_server() {
         let (seconds, micros): (u64, u64) = cmd("TIME").query_async(&mut redis).await.unwrap();
         assert!(seconds > 1_700_000_000 && micros < 1_000_000);
         let ring: String = cmd("RING.STATUS").query_async(&mut redis).await.unwrap();
-        assert_eq!(ring, r#"{"state":"effective"}"#);
+        assert_eq!(ring, r#"{"state":"healthy"}"#);
         let names: Vec<String> = cmd("COMMAND").arg("LIST").query_async(&mut redis).await.unwrap();
         let count: usize = cmd("COMMAND").arg("COUNT").query_async(&mut redis).await.unwrap();
         assert!(names.contains(&"ring.get".to_owned()) && names.len() == count);

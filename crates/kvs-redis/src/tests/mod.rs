@@ -128,7 +128,7 @@ impl Node for StubNode {
     }
 
     fn ring(&self) -> BoxFuture<'_, Value> {
-        async { json!({ "state": "effective" }) }.boxed()
+        async { json!({ "state": "healthy" }) }.boxed()
     }
 }
 

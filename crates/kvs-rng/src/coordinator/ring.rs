@@ -156,12 +156,12 @@ impl Dba for Ring {
 impl Ready for Ring {
     async fn ready(&self) -> Result<()> {
         let reason = match self.coordinator.state() {
-            RingState::Effective => match self.coordinator.buckets_out_of_reach() {
+            RingState::Healthy => match self.coordinator.buckets_out_of_reach() {
                 0 => return Ok(()),
                 buckets => format!("{buckets} buckets have too few live replicas"),
             },
             RingState::ReadOnly => "too few nodes are up for writes".to_owned(),
-            RingState::Unsatisfied => "too few nodes are up for reads and writes".to_owned(),
+            RingState::NoQuorum => "too few nodes are up for reads and writes".to_owned(),
         };
         Err(DbaError::Ring {
             operation: "ready",

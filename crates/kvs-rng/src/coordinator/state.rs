@@ -8,11 +8,11 @@ use crate::identity::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RingState {
     /// No quorum: fewer than R nodes are up, or there is no layout.
-    Unsatisfied,
+    NoQuorum,
     /// Reads only: fewer than W nodes are up.
     ReadOnly,
     /// Healthy: reads and writes are available.
-    Effective,
+    Healthy,
 }
 
 impl Coordinator {
@@ -40,15 +40,15 @@ impl Coordinator {
     /// Returns the ring's availability. It counts nodes rather than each bucket's replicas, so in a ring of more than N
     /// nodes individual buckets may be [unavailable](Self::buckets_out_of_reach).
     pub fn state(&self) -> RingState {
-        let Some(layout) = self.layout() else { return RingState::Unsatisfied };
+        let Some(layout) = self.layout() else { return RingState::NoQuorum };
         let up = layout.members().keys().filter(|node| self.is_up(**node)).count();
         let quorum = layout.quorum();
         if up < usize::from(quorum.r) {
-            RingState::Unsatisfied
+            RingState::NoQuorum
         } else if up < usize::from(quorum.w) {
             RingState::ReadOnly
         } else {
-            RingState::Effective
+            RingState::Healthy
         }
     }
 }

@@ -139,7 +139,7 @@ impl Node {
             buckets: layout.hashing().buckets(),
             has_groups: layout.hashing().has_groups(),
             state: match coordinator.state() {
-                RingState::Effective if layout.saver().is_some() => RingState::ReadOnly,
+                RingState::Healthy if layout.saver().is_some() => RingState::ReadOnly,
                 state => state,
             },
             unavailable_buckets: unavailable.into_iter().collect(),

@@ -257,7 +257,7 @@ fn the_ring_as_a_table() {
     let node = Node::named(&store, "n1", &[]);
     let table = node.client(&store).kvs("ring status").done();
     let lines: Vec<_> = table.text().lines().collect();
-    assert!(lines.iter().any(|line| line.starts_with("state") && line.contains("effective")));
+    assert!(lines.iter().any(|line| line.starts_with("state") && line.contains("healthy")));
     assert!(lines.iter().any(|line| line.starts_with("quorum") && line.contains("1,1,1")));
     assert!(lines.iter().any(|line| line.starts_with("hash tags") && line.contains("yes")));
     let header = lines.iter().position(|line| line.starts_with("NAME")).unwrap();

@@ -66,7 +66,7 @@ fn writes_survive_a_restart() {
         assert_eq!(answer, format!("{before}\r\n+OK\r\n+OK\r\n"));
         assert!(node.http("/readyz").starts_with("HTTP/1.1 200 "));
         let ring = node.http("/v1/ring");
-        assert!(ring.contains(r#""state":"effective""#), "{ring}");
+        assert!(ring.contains(r#""state":"healthy""#), "{ring}");
         let mut idle = TcpStream::connect(&node.resp).unwrap();
         // A reply proves that the node has accepted the connection.
         idle.write_all(b"PING\r\n").unwrap();

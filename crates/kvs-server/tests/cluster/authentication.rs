@@ -54,7 +54,7 @@ fn clients_see_a_certificate() {
     node.resp_addr("127.0.0.1:0".parse().unwrap());
     node.start();
     let kvs = |more: &[&str]| node.output(&[&["ring", "status"], more].concat());
-    assert!(stdout_of(kvs(&["--connect-ca", &ca])).contains("effective"));
+    assert!(stdout_of(kvs(&["--connect-ca", &ca])).contains("healthy"));
     assert!(!kvs(&[]).status.success());
     assert!(!kvs(&["--connect-ca", &cert]).status.success());
 }

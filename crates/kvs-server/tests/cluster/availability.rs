@@ -43,7 +43,7 @@ fn nodes_serve_until_half_of_the_buckets_are_unavailable() {
     }
     let ring = client.ring().ok().unwrap();
     let unavailable = ring["unavailable_buckets"].as_array().unwrap().len();
-    assert!((1..32).contains(&unavailable) && ring["state"] == "effective", "{ring}");
+    assert!((1..32).contains(&unavailable) && ring["state"] == "healthy", "{ring}");
     let text = cluster.run(&["ring", "status"]);
     assert!(text.contains("partly unavailable") && text.contains(" of 64 buckets"), "{text}");
     assert!(!text.contains("recover-voters"), "{text}");

@@ -211,7 +211,7 @@ impl Cluster {
             self.nodes.iter().enumerate().map(|(n, node)| (&*node.name, state(n))).collect();
         for n in up {
             self[*n].wait_for_ring(&format!("n{n} should see {expected:?}"), |ring| {
-                states(ring) == expected && ring["state"] == "effective"
+                states(ring) == expected && ring["state"] == "healthy"
             });
         }
     }

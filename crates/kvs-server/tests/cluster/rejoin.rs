@@ -71,7 +71,7 @@ fn a_wiped_node_without_join_is_not_readmitted() {
     let written = load.stop();
     written.assert_readable_on(&cluster.resp_addrs()[1..]);
     // The new cluster has one node, which is too few for its quorum.
-    assert_eq!(cluster[0].client().ring().unwrap()["state"], "unsatisfied");
+    assert_eq!(cluster[0].client().ring().unwrap()["state"], "no_quorum");
 }
 
 /// A stale copy of a data directory lacks the node's later versions. If the node continued from it, it would reuse

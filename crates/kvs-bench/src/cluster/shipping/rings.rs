@@ -35,7 +35,7 @@ pub(super) async fn start(settings: &Settings, nodes: usize, flags: &[&str]) -> 
             let is_ready =
                 status.get("members").and_then(Value::as_array).is_some_and(|it| it.len() == nodes)
                     && status.get("moving").is_none_or(Value::is_null)
-                    && status.get("state").is_some_and(|it| it != "unsatisfied");
+                    && status.get("state").is_some_and(|it| it != "no_quorum");
             if is_ready { Ok(()) } else { Err(format!("the ring is not ready: {text}").into()) }
         })
         .await?;

@@ -73,7 +73,7 @@ async fn absence_is_an_answer() {
 async fn the_state_follows_who_is_up() {
     let cluster = Cluster::new(3, "3,3,1").await;
     let node = cluster.coordinator(0);
-    assert_eq!(node.state(), RingState::Effective);
+    assert_eq!(node.state(), RingState::Healthy);
     cluster.rings[0].ready().await.unwrap();
     cluster.gossip_down(1);
     assert_eq!(node.state(), RingState::ReadOnly);
@@ -82,9 +82,9 @@ async fn the_state_follows_who_is_up() {
 
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.gossip_down(1);
-    assert_eq!(cluster.coordinator(0).state(), RingState::Effective);
+    assert_eq!(cluster.coordinator(0).state(), RingState::Healthy);
     cluster.gossip_down(2);
-    assert_eq!(cluster.coordinator(0).state(), RingState::Unsatisfied);
+    assert_eq!(cluster.coordinator(0).state(), RingState::NoQuorum);
 }
 
 /// Enough nodes are up overall, but some buckets have too few live replicas.
@@ -94,7 +94,7 @@ async fn a_ring_is_ready_only_if_every_bucket_is_served() {
     cluster.gossip_down(1);
     cluster.rings[0].ready().await.unwrap();
     cluster.gossip_down(2);
-    assert_eq!(cluster.coordinator(0).state(), RingState::Effective);
+    assert_eq!(cluster.coordinator(0).state(), RingState::Healthy);
     let error = cluster.rings[0].ready().await.unwrap_err();
     assert!(error.is_retryable() && error.to_string().contains("buckets"), "{error}");
 }

@@ -243,7 +243,7 @@ async fn one_node_is_a_ring() {
     let cluster = Cluster::new(1, "1,1,1").await;
     put(&cluster.rings[0], "a", "1").await.unwrap();
     assert_eq!(get(&cluster.rings[0], "a").await.as_deref(), Some("1"));
-    assert_eq!(cluster.coordinator(0).state(), RingState::Effective);
+    assert_eq!(cluster.coordinator(0).state(), RingState::Healthy);
 }
 
 use kvs_core::Page;
