@@ -52,7 +52,7 @@ spec:
                     app.kubernetes.io/name: kvs
       containers:
         - name: kvs
-          image: "kvs:0.1.3"
+          image: "kvs:0.2.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
