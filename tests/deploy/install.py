@@ -90,7 +90,7 @@ def server() -> None:
     with service() as client:
         until("a write", lambda: client.set("score", "2:1"))
         status = run(root / "usr/bin/kvs", "ring", "status", "--connect", f"{ADDRESS}:6380")
-        assert run(KVS, "--version").removeprefix("kvs ") + " (level" in status, status
+        assert run(KVS, "--version").removeprefix("kvs ") in status, status
 
     # An upgrade keeps the settings and the data, and a purge keeps the data.
     dpkg("--install", deb)

@@ -38,6 +38,8 @@ pub struct Connection {
     _driver: Option<Arc<Background>>,
     /// The reply timeout of a small request.
     reply_timeout: Duration,
+    /// Whether the server has accepted this client's protocol version.
+    pub(crate) has_same_protocol: bool,
 }
 
 impl Connection {
@@ -81,12 +83,13 @@ impl Connection {
             Ok((redis, Some(Arc::new(Background::run(driver)))))
         };
         let (redis, driver) = connect.await.map_err(failed)?;
-        let this = Self { address: address.clone(), redis, _driver: driver, reply_timeout };
+        let (address, has_same_protocol) = (address.clone(), false);
+        let this = Self { address, redis, _driver: driver, reply_timeout, has_same_protocol };
         if password.is_none() {
             // The server only reports a missing password in reply to a command.
             this.ping().await?;
         }
-        Ok(this)
+        Ok(Self { has_same_protocol: this.announce_protocol().await?, ..this })
     }
 
     /// Multiplies the reply timeout by `timeout_factor`.
@@ -450,14 +453,6 @@ impl Connection {
     /// See [`ClientError`].
     pub async fn cancel_moving(&self) -> Result<()> {
         self.write(&cmd("RING.CANCEL")).await
-    }
-
-    /// Raises the feature level of the ring to the latest one that the server supports.
-    ///
-    /// # Errors
-    /// See [`ClientError`]. The server refuses while a member is down or runs an older release.
-    pub async fn upgrade_ring(&self) -> Result<()> {
-        self.write(&cmd("RING.UPGRADE")).await
     }
 
     /// Lets the ring's time go back to that of the system clocks. Returns the number of nodes that were reached.

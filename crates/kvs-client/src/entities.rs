@@ -65,10 +65,6 @@ impl Entities for RemoteEntities {
         Some(&self.waiter_reads)
     }
 
-    fn checks_types(&self, _: &[u8]) -> bool {
-        true
-    }
-
     fn changes(&self) -> Option<Arc<Changes>> {
         self.subscriber.changes(&self.servers)
     }

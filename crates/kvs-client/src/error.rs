@@ -74,18 +74,14 @@ pub enum ClientError {
         /// The server's address.
         address: Address,
     },
-    /// The server's ring is below the feature level that this client needs. Nothing changed; retry after the ring's upgrade.
+    /// The server's release has another node protocol than this client. Nothing changed; retry after the upgrade.
     #[error(
-        "the ring of {address} is at feature level {level}, and this client needs level {needed}: upgrade all nodes and \
-         run `kvs ring upgrade`, or use the client of the ring's release"
+        "{address} runs a release with another node protocol than this client; nothing was changed. Use the client of the \
+         cluster's release, or upgrade the cluster"
     )]
-    LevelTooLow {
+    Protocol {
         /// The server's address.
         address: Address,
-        /// The ring's feature level.
-        level: u64,
-        /// The lowest level that this client supports.
-        needed: u64,
     },
     /// The reply doesn't have the expected form.
     #[error("{address} sent an unexpected reply: {problem}")]
@@ -188,8 +184,8 @@ impl ClientError {
             Self::Password { .. } | Self::Refused { .. } | Self::Answer { .. } => false,
             Self::Unreachable { .. } | Self::Unavailable { .. } => true,
             Self::Unknown { .. } | Self::Lost { .. } => true,
-            // A ring that was restarted with this release upgrades automatically.
-            Self::LevelTooLow { .. } => true,
+            // The next server may be a standby on this release, or the ring may be restarting with it.
+            Self::Protocol { .. } => true,
         }
     }
 }

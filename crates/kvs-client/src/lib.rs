@@ -11,8 +11,8 @@
 //!
 //! A busy pool sends each entity command to the server that owns the entity, if it has that server's address.
 //!
-//! A pool refuses to use a ring below feature level 3, with [`ClientError::LevelTooLow`]. A plain [`Connection`] doesn't
-//! check the level, so it can inspect and upgrade such a ring.
+//! A pool refuses a server with another node protocol, with [`ClientError::Protocol`]. A plain [`Connection`] can still read
+//! the status of such a ring, and switch it to a standby.
 //!
 //! All of a client's waiting readers, such as feed watchers, share one extra connection, on which a server reports
 //! commits.
@@ -27,8 +27,8 @@ mod connection;
 mod disk;
 mod entities;
 mod error;
-mod level;
 mod link;
+mod protocol;
 mod records;
 mod restore;
 mod routing;

@@ -1,7 +1,7 @@
 //! A connection pool with retries and failover.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kvs_core::env::{Backoff, Clock, Env};
@@ -48,8 +48,6 @@ pub struct Servers {
     idle: Mutex<Vec<Link>>,
     routing: Option<Arc<Routing>>,
     links_created: AtomicUsize,
-    /// Whether a server has confirmed the ring's feature level.
-    is_level_checked: AtomicBool,
 }
 
 /// Whether a request may be retried after an unknown outcome.
@@ -57,7 +55,7 @@ pub struct Servers {
 pub(crate) enum RetryPolicy {
     /// The request changes nothing.
     ReadOnly,
-    /// The request reads the ring's status, which works at any feature level.
+    /// The request reads the ring's status, which works with any node protocol.
     Status,
     /// The request is applied once however often it is sent.
     Idempotent,
@@ -80,7 +78,6 @@ impl Servers {
             lock_holders: Semaphore::new(CONNECTIONS_MAX),
             idle: Mutex::default(),
             links_created: AtomicUsize::new(0),
-            is_level_checked: AtomicBool::new(false),
         }
     }
 
@@ -205,16 +202,6 @@ impl Servers {
         self.retry(&CallOptions::default(), RetryPolicy::Status, attempt).await
     }
 
-    /// Returns whether the ring may use the features of `level`; see [`Connection::has_level`].
-    ///
-    /// # Errors
-    /// Returns [`DbaError::Ring`] with the last attempt's error.
-    #[boxed]
-    pub async fn has_level(&self, level: u64) -> Result<bool, DbaError> {
-        let attempt = |server: Connection| async move { Ok(server.has_level(level).await?) };
-        self.retry(&CallOptions::default(), RetryPolicy::Status, attempt).await
-    }
-
     /// Pauses or resumes the ring's writes; see [`Connection::ring_writes`].
     ///
     /// # Errors
@@ -258,7 +245,7 @@ impl Servers {
         })
     }
 
-    /// Checks that at least one server responds, and that this client supports the ring's feature level.
+    /// Checks that at least one server responds, and that it has this client's node protocol.
     ///
     /// # Errors
     /// Returns the last server's error.
@@ -370,18 +357,15 @@ impl Servers {
         reply
     }
 
-    /// Returns the link's connection. Checks the ring's feature level and synchronizes the clock, if that is due.
+    /// Returns the link's connection. Checks the server's protocol and synchronizes the clock, if that is due.
     async fn connection(
         &self,
         link: &mut Link,
         policy: RetryPolicy,
     ) -> Result<Connection, ClientError> {
         let connection = link.connection().await?;
-        // A ring's level never falls, so one confirmation covers later connections. Asking again would delay a failover, because
-        // the status waits for the node that has failed.
-        if policy != RetryPolicy::Status && !self.is_level_checked.load(Ordering::Relaxed) {
-            connection.check_level().await?;
-            self.is_level_checked.store(true, Ordering::Relaxed);
+        if policy != RetryPolicy::Status {
+            connection.check_protocol()?;
         }
         if !self.clock.is_fresh() {
             let sent_at = self.clock.since_boot();

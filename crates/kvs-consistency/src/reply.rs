@@ -111,13 +111,13 @@ impl Answer {
         Self(Repr::Value(output))
     }
 
-    /// Like [`failed`](Self::failed), for a node [at feature level 5](WireError::at_level_5).
-    pub(crate) fn failed_at_level_5(error: DbaError) -> Self {
-        Self(Repr::Bytes(encode_error(&WireError::at_level_5(error))))
+    /// Like [`failed`](Self::failed), but keeps the type of a [lasting refusal](WireError::lasting).
+    pub(crate) fn failed_lastingly(error: DbaError) -> Self {
+        Self(Repr::Bytes(encode_error(&WireError::lasting(error))))
     }
 
-    /// Returns the error of a node that has rejected the command because of its own state, such as a full disk or an upgrade
-    /// that it hasn't learned of. It says nothing about earlier attempts, because the node may no longer be the owner.
+    /// Returns the error of a node that has rejected the command because of its own state, such as a full disk.
+    /// It says nothing about earlier attempts, because the node may no longer be the owner.
     pub(crate) fn rejection(&self) -> Option<DbaError> {
         let failure = self.failure().filter(|it| !it.is_refusal() && !it.is_conflict())?;
         // On the wire, these errors lose their own variants.

@@ -153,20 +153,6 @@ pub trait Dba: Send + Sync + 'static {
         self.wrapped()?.prefetch()
     }
 
-    /// Returns whether data types may write the formats of feature level 3 to this store. That is so in an embedded entity
-    /// store and on a ring. A plain store keeps the older formats.
-    ///
-    /// ```
-    /// use std::sync::Arc;
-    /// use kvs_core::{Dba, EntityStore, RowKind, Store, entity::LocalEntities};
-    ///
-    /// let rows = Arc::new(Store::memory().rows(RowKind::Entity));
-    /// assert!(!rows.has_level_3() && LocalEntities::new(rows).rows().has_level_3());
-    /// ```
-    fn has_level_3(&self) -> bool {
-        self.wrapped().is_some_and(Dba::has_level_3)
-    }
-
     /// Returns the current Unix time in milliseconds if this store returns entity rows without checking their TTL, as a
     /// bare [`Store`](crate::Store) does. Data types check the TTL against this time.
     #[doc(hidden)]
@@ -174,8 +160,7 @@ pub trait Dba: Send + Sync + 'static {
         self.wrapped()?.unchecked_ttl_now_ms()
     }
 
-    // The next four methods were public API in earlier releases, so calling and overriding them must keep working.
-    // New code calls the functions in `entity::hooks`, and a new wrapper implements `wrapped`.
+    // Data types call the next four methods through `entity::hooks`. A wrapper gets them by implementing `wrapped`.
 
     /// Returns the per-partition locks that serialize read-modify-write. Call `entity::lock` instead.
     #[doc(hidden)]

@@ -189,10 +189,10 @@ pub enum DbaError {
         name: String,
     },
 
-    /// Two entities of a transaction are in different buckets of a ring below feature level 5. Not applied; not retryable.
+    /// Two entities of a transaction are in different buckets, and it may not span those. Not applied; not retryable.
     #[error(
         "{name:?} and {other:?} can't be changed atomically because they are in different buckets of the ring; \
-         upgrade all nodes and run `kvs ring upgrade`, or give the keys the same {{hash tag}}; nothing was done"
+         give the keys the same {{hash tag}}; nothing was done"
     )]
     Apart {
         /// The first entity's name.

@@ -10,6 +10,9 @@ pub use crate::file::runs::{RunRef, RunState};
 pub use crate::records::{CHUNKS_PREFIX, ESSENTIAL_PARTITION, is_chunk};
 pub use crate::shards::Shards;
 
+/// The version of the messages between nodes, and from Rust clients to nodes. Only equal versions work together.
+pub const PROTOCOL: u16 = 10;
+
 /// The job id of a live import's calls, in `CallOptions::restore`. The checkpoints fence an importer, so all share this id.
 pub const IMPORT_JOB: u64 = u64::from_be_bytes(*b"\0\0import");
 /// The job id of a Redis port's calls during a move of database 0. The port pulls a key first, so the target admits them.

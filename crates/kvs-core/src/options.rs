@@ -86,7 +86,7 @@ pub struct CallOptions {
     /// ```
     pub has_fallback: bool,
     /// Whether the entity's owner publishes the keyspace events of this write. A store sets this itself while notifications
-    /// are on, and a ring needs feature level 5 for it.
+    /// are on.
     ///
     /// ```
     /// assert!(!kvs_core::CallOptions::default().reports_events);

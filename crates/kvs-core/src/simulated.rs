@@ -18,8 +18,6 @@ static SWITCHED_OFF: AtomicU8 = AtomicU8::new(0);
 pub enum Safeguard {
     /// A command that meets a limit discards its whole transaction.
     LimitsAbort = 1,
-    /// A board's closing waits until its feed has moved to the new database.
-    ClosingsWait,
     /// A replacement that has lost its watch compares the contents.
     LostWatches,
     /// A node's timeouts grow with its scheduling delay.

@@ -185,12 +185,6 @@ impl FeedCommand {
         self.access() != Access::Write
     }
 
-    /// Returns whether the feed with this header can only be stored at feature level 2.
-    #[deprecated(since = "0.1.2", note = "every serving ring has feature level 3")]
-    pub fn needs_level_2(header: &[u8]) -> bool {
-        State::read(b"", Some(header)).is_ok_and(|state| state.is_upgraded())
-    }
-
     /// Returns the header that a copy of this feed has in `epoch`, without a TTL.
     #[doc(hidden)]
     pub fn with_epoch(header: &[u8], epoch: u64) -> Result<Vec<u8>> {

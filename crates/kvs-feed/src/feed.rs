@@ -49,7 +49,7 @@ impl<T: Value> Feed<T> {
     };
 
     /// Returns a handle to the feed `name` in `dba`. It keeps the format of the feed that it finds, and creates a feed in
-    /// the format of feature level 1, whose entries have no time.
+    /// version 1 of the format, whose entries have no time.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
         Self { rows: Rows::new(dba, name.as_ref()), env: None, entries: PhantomData }
     }
@@ -60,7 +60,7 @@ impl<T: Value> Feed<T> {
         Self { rows: self.rows.with(options), ..self }
     }
 
-    /// Sets the clock for times and retention. Writes then use the format of feature level 2.
+    /// Sets the clock for times and retention. Writes then use version 2 of the format.
     #[must_use]
     pub fn with_env(self, env: Env) -> Self {
         Self { env: Some(env), ..self }

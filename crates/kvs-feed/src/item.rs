@@ -16,7 +16,7 @@ pub struct FeedItem<T> {
     /// The entry's id.
     pub eid: Eid,
     /// When the entry was added, in milliseconds since 1970 UTC on the owner's clock. It never decreases within a feed,
-    /// and an edit keeps it. `None` for an entry that was added below feature level 2.
+    /// and an edit keeps it. `None` for an entry that was added in version 1 of the format.
     pub time_ms: Option<u64>,
     /// The key that the caller chose, if any.
     pub key: Option<String>,

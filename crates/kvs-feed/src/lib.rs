@@ -38,7 +38,7 @@
 //!
 //! | clustering key | value |
 //! |---|---|
-//! | empty | header: type `feed`, last id, length, floor; from feature level 2 also the retention and the log's bounds |
+//! | empty | header: type `feed`, last id, length, floor; from version 2 also the retention and the log's bounds |
 //! | `0x10`, 2⁶⁴ − 1 − eid | the entry, with its time, revision and key; empty if an earlier release removed it |
 //! | `0x11`, eid | a removal mark, until [`cleanup`](Feed::cleanup) |
 //! | `0x12`, generation, `0x01`, key | the id of the entry with this key |

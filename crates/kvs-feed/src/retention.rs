@@ -35,7 +35,7 @@ pub struct Retention {
     /// The maximum number of entries: at least 1.
     pub max_entries: Option<u64>,
     /// The age at which an entry is trimmed: at least 1 ms. An edit doesn't renew an entry. An entry without a time
-    /// ages from the feed's first write at feature level 2.
+    /// ages from the feed's first write in version 2 of the format.
     pub max_age: Option<Duration>,
 }
 

@@ -32,7 +32,7 @@ const KEY: u8 = 0x01;
 const RECORD: u8 = 0x02;
 const REVISION: u8 = 0x03;
 
-/// The state in a feed's header. Version 1, the format of feature level 1, stores only `last`, `len` and `floor`.
+/// The state in a feed's header. Version 1 stores only `last`, `len` and `floor`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct State {
     pub(crate) retention: Retention,
@@ -81,7 +81,7 @@ impl State {
         Self::read(b"", Some(header)).ok()
     }
 
-    /// At feature level 2, any change upgrades the feed. So the counters identify its history, and an epoch that is
+    /// Any change through an entity store upgrades the feed. So the counters identify its history, and an epoch that is
     /// derived from them keeps positions valid across the upgrade.
     fn from_version_1((last, len, floor): (u64, u64, u64)) -> Self {
         let mix =

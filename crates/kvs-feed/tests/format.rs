@@ -53,7 +53,7 @@ impl Random for Seven {
 }
 
 #[tokio::test]
-async fn a_feed_of_feature_level_2() {
+async fn a_feed_of_version_2() {
     let rows = Arc::new(Store::memory().rows(RowKind::Entity));
     let (env, options) =
         (Env { random: Arc::new(Seven), ..Env::manual(9, 0).0 }, CallOptions::default());

@@ -61,7 +61,7 @@ async fn put(
     record: &JsonRecord,
 ) -> ApiResult<bool> {
     let mut result = table.put(key, record).await;
-    // An attempt below feature level 5 used the key as it was written.
+    // An attempt from before an upgrade may have used the key as it was written.
     if key != written_key && matches!(result, Err(TableError::Dba(DbaError::CommandReused { .. })))
     {
         result = table.put(written_key, record).await;

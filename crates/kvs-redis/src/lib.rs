@@ -33,7 +33,6 @@
 //! | `UNKNOWN` | a write may have been applied, or may be applied later; read the key to find out |
 //! | `WRONGTYPE` | as in Redis: the key holds another type |
 //! | `EXECABORT` | as in Redis: the transaction was rejected |
-//! | `CROSSSLOT` | below feature level 5, a transaction's keys are in different buckets; nothing changed |
 //! | `NOAUTH`, `WRONGPASS`, `NOPERM`, `NOPROTO` | as in Redis |
 //!
 //! # Differences from Redis

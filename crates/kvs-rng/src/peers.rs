@@ -9,7 +9,7 @@ use kvs_core::{Database, DbaError};
 use thiserror::Error;
 
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level};
+use crate::layout::Layout;
 use crate::scheduling::SchedulingDelay;
 
 /// RPC to the other nodes.
@@ -32,18 +32,6 @@ pub trait Peers: Send + Sync + 'static {
     fn scheduling_delay(&self) -> SchedulingDelay {
         SchedulingDelay::default()
     }
-
-    /// Returns the protocol version of `node`, if it is known.
-    #[deprecated(since = "0.1.2", note = "the ring never calls it")]
-    fn protocol(&self, _node: NodeId) -> Option<u16> {
-        None
-    }
-
-    /// Checks that `node` can decode log entries that write to several entities.
-    #[deprecated(since = "0.1.2", note = "the ring never calls it")]
-    async fn check_supports_transactions(&self, _node: NodeId) -> Result<(), PeerError> {
-        Ok(())
-    }
 }
 
 /// A request got no reply.
@@ -62,10 +50,9 @@ pub trait Layouts: Send + Sync + 'static {
     /// Returns the current layout, or `None` before the node has joined a ring.
     fn current(&self) -> Option<Arc<Layout>>;
 
-    /// Returns whether the ring may use the features of `level`. [`Node::has_level`](crate::node::Node::has_level) has an
-    /// example.
-    fn has_level(&self, level: Level) -> bool {
-        self.current().is_some_and(|layout| layout.level() >= level)
+    /// Returns whether there is a layout that [is served](Layout::is_served).
+    fn is_served(&self) -> bool {
+        self.current().is_some_and(|layout| layout.is_served())
     }
 
     /// Returns whether the [state](crate::layout::DatabaseStates) of `database` allows all reads and commands.

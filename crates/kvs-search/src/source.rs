@@ -65,12 +65,6 @@ pub trait Source: Send + Sync + 'static {
     async fn seen_of_hashes(&self, _number: u32, _: News) -> Result<()> {
         Err(no_hashes())
     }
-
-    /// Returns whether the store that holds `index` is at feature level 2. Indexes never call it.
-    #[deprecated(since = "0.1.2", note = "every serving ring has feature level 3")]
-    async fn is_upgraded(&self, _index: &str) -> Result<bool> {
-        Ok(true)
-    }
 }
 
 /// Returns the error for a source that doesn't support hashes.

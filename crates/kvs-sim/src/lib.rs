@@ -96,11 +96,5 @@ pub mod shipping;
 pub mod workloads;
 pub mod world;
 
-/// The former name of [`admin_requests`].
-pub use admin_requests as orders;
-/// The former name of [`assigned_versions`].
-pub use assigned_versions as mints;
-/// The former name of [`random`].
-pub use random as draw;
 pub use run::{Run, run};
 pub use scenario::Scenario;

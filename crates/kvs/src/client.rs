@@ -49,7 +49,7 @@ impl Kvs {
     /// Connects to a running cluster, given the Redis addresses of some of its nodes, such as `127.0.0.1:6380`.
     ///
     /// # Errors
-    /// Fails if no server is reachable, if the password is wrong, or if the ring is below feature level 3.
+    /// Fails if no server is reachable, if the password is wrong, or if the cluster has another node protocol.
     pub async fn connect(
         servers: impl IntoIterator<Item = impl AsRef<str>>,
         password: Option<&str>,

@@ -118,15 +118,15 @@ pub use kvs_rng::coordinator::Ring;
 pub use kvs_rng::hash::{Hashing, HashingError, group};
 pub use kvs_rng::identity::{ClusterId, NodeId};
 pub use kvs_rng::layout::{
-    Change, DatabaseState, DatabaseStates, Forecast, Layout, Level, Loading, Member, Prospect,
+    Change, DatabaseState, DatabaseStates, Forecast, Format, Layout, Loading, Member, Prospect,
     Quorum,
 };
 pub use kvs_rng::log::{Logs, Owner, OwnerCallError, Owners, RegionHandler};
 pub use kvs_rng::membership::{GossipKey, State};
 pub use kvs_rng::node::{
     ClusterKeyError, DiskStatus, Exposed, KeyFingerprint, KeyFingerprints, MemberStatus, Node,
-    NodeConfig, NodeError, OverdueTransaction, READ_LEASE, Release, RingState, SCRUB_INTERVAL,
-    Status, StopBlocker, StoppedNode, TransactionReport, Unready,
+    NodeConfig, NodeError, OverdueTransaction, READ_LEASE, RingState, SCRUB_INTERVAL, Status,
+    StopBlocker, StoppedNode, TransactionReport, Unready,
 };
 pub use kvs_rng::replica::Condition;
 pub use kvs_rng::transport::PeerCounters;
@@ -293,8 +293,6 @@ fn forwarding_limits(workers: usize) -> Config {
     const BUDGET_BYTES_PER_CALL: usize = 128 << 10;
     let (mut limits, budget) = (Config::default(), Pool::Replication.bytes());
     let calls = (workers * CALLS_PER_WORKER).min(budget / BUDGET_BYTES_PER_CALL);
-    // Below feature level 5, only a multiple of the default divides into as many calls as the default.
-    let calls = calls - calls % limits.calls_max;
     limits.calls_max = calls.clamp(limits.calls_max, FORWARDED_CALLS_MAX);
     limits.held_bytes_max = budget.max(limits.message_bytes_max);
     limits

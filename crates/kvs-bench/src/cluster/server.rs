@@ -17,9 +17,6 @@ pub(crate) struct Settings {
     /// Installs etcd and Redis from Debian's packages if they are missing.
     #[arg(long)]
     install_peers: bool,
-    /// Accepted for compatibility: the built-in client sends all commands.
-    #[arg(long = "client", hide = true)]
-    _client: Option<String>,
     /// The measurements to run. Default: all.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,

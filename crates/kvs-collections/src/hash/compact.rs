@@ -1,4 +1,4 @@
-//! The compact form of a hash (feature level 3): all fields are in the header, in insertion order.
+//! The compact form of a hash: all fields are in the header, in insertion order.
 //!
 //! ```text
 //! ┌───────┬────────────────┬───────┬────────────────┬───────┐

@@ -270,15 +270,9 @@ impl Hash {
         Header::decode_or_new(self.rows.name(), Some(stored), || 0)
     }
 
-    /// Returns the stored hash, or an empty one in the newest form that the store may hold.
+    /// Returns the stored hash, or an empty compact one.
     async fn load_or_new(&self) -> Result<Form> {
-        if let Some(form) = self.load().await? {
-            return Ok(form);
-        }
-        if self.rows.dba().has_level_3() {
-            return Ok(Form::Compact(Compact::new()?));
-        }
-        Ok(Form::Rows(Box::pin(layout::new_header(&self.rows)).await?))
+        self.load().await?.map_or_else(|| Compact::new().map(Form::Compact), Ok)
     }
 
     /// Stores a compact hash in the row form, and returns its new header. An empty hash isn't stored.

@@ -23,14 +23,10 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// Only an entity store has feature level 3, and bare rows don't.
-    fn new(has_level_3: bool) -> Self {
+    fn new() -> Self {
         let (env, clock) = Env::manual(0x0102, 7);
         let probe = Probe::new(Arc::new(Store::memory().rows(RowKind::Entity)));
-        let dba: Arc<dyn Dba> = match has_level_3 {
-            true => LocalEntities::new(probe.clone()).with_clock(env.clock.clone()).rows(),
-            false => probe.clone(),
-        };
+        let dba = LocalEntities::new(probe.clone()).with_clock(env.clock.clone()).rows();
         Self { hash: Hash { rows: Rows::new(dba, b"h") }, probe, env, clock }
     }
 
@@ -90,7 +86,7 @@ const SOON: Expiry = Expiry::After(Duration::from_millis(1));
 
 #[tokio::test]
 async fn the_row_format_is_stable() {
-    let f = Fixture::new(true);
+    let f = Fixture::new();
     let caps = |value: &[u8]| vec![(bytes("caps"), Bytes(value.to_vec()))];
     let long = [b'9'; 3_000];
     assert_eq!(f.hash.put(caps(&long)).await.unwrap(), 1);
@@ -111,7 +107,7 @@ async fn the_row_format_is_stable() {
 
 #[tokio::test]
 async fn the_compact_format_is_stable() {
-    let (f, bio) = (Fixture::new(true), vec![b'x'; 300]);
+    let (f, bio) = (Fixture::new(), vec![b'x'; 300]);
     let fields = vec![(bytes("caps"), bytes(9)), (bytes("bio"), Bytes(bio.clone()))];
     assert_eq!(f.hash.put(fields).await.unwrap(), 2);
     assert!(f.hash.expire(SOON, ExpiryCondition::Always, 0x0102).await.unwrap());
@@ -134,7 +130,7 @@ async fn a_hash_converts_when_it_exceeds_a_limit_and_keeps_its_ttl() {
     // A field of one byte and the two lengths take four bytes.
     let longest = vec![(bytes("f"), Bytes(vec![0; 2_044]))];
     for full in [fields(128), longest] {
-        let f = Fixture::new(true);
+        let f = Fixture::new();
         f.hash.put(full.clone()).await.unwrap();
         f.hash.expire(SOON, ExpiryCondition::Always, 0x0102).await.unwrap();
         assert_eq!(f.hash.put(full.clone()).await.unwrap(), 0);
@@ -149,7 +145,7 @@ async fn a_hash_converts_when_it_exceeds_a_limit_and_keeps_its_ttl() {
 
 #[tokio::test]
 async fn a_compact_hash_needs_no_scan_and_one_row_per_write() {
-    let f = Fixture::new(true);
+    let f = Fixture::new();
     f.hash.put(fields(4)).await.unwrap();
     f.hash.increment(b"attempts", 1, Integers::Decimal).await.unwrap();
     assert_eq!(f.scan(Some(0), 10).await.len(), 5);
@@ -160,26 +156,24 @@ async fn a_compact_hash_needs_no_scan_and_one_row_per_write() {
 
 #[tokio::test]
 async fn leftover_rows_do_not_affect_a_new_hash() {
-    for has_level_3 in [false, true] {
-        let f = Fixture::new(has_level_3);
-        for count in [3, 130, 3] {
-            f.hash.put(fields(1_000)).await.unwrap();
-            assert_eq!(f.hash.clear().await.unwrap(), 1_000);
-            assert_eq!(f.scan(Some(0), 9).await, []);
-            assert!(!f.stored().await.is_empty());
-            assert!(!lifecycle::has_marker(&f.hash.rows).await.unwrap(), "level 1 has no markers");
+    let f = Fixture::new();
+    for count in [3, 130, 3] {
+        f.hash.put(fields(1_000)).await.unwrap();
+        assert_eq!(f.hash.clear().await.unwrap(), 1_000);
+        assert_eq!(f.scan(Some(0), 9).await, []);
+        assert!(!f.stored().await.is_empty());
+        assert!(!lifecycle::has_marker(&f.hash.rows).await.unwrap());
 
-            assert_eq!(f.hash.put(fields(2)).await.unwrap(), 2);
-            assert_eq!(f.hash.put(fields(count)).await.unwrap(), u64::from(count - 2));
-            assert_eq!(sorted(f.scan(Some(0), 9).await), sorted(fields(count)));
-        }
+        assert_eq!(f.hash.put(fields(2)).await.unwrap(), 2);
+        assert_eq!(f.hash.put(fields(count)).await.unwrap(), u64::from(count - 2));
+        assert_eq!(sorted(f.scan(Some(0), 9).await), sorted(fields(count)));
     }
 }
 
 #[tokio::test]
 async fn pages_have_each_field_once_even_across_a_conversion() {
     for limit in [1, 7, 127] {
-        let f = Fixture::new(true);
+        let f = Fixture::new();
         f.hash.put(fields(128)).await.unwrap();
         let HashPage { fields: mut found, next } = f.hash.page(0, limit, true).await.unwrap();
         f.hash.put(vec![(bytes("new"), bytes(7))]).await.unwrap();
@@ -260,22 +254,20 @@ async fn step(f: &Fixture, model: &mut Model, field_count: usize, value_bytes: u
 
 #[tokio::test]
 async fn both_forms_follow_one_model() {
-    for has_level_3 in [false, true] {
-        let (f, mut model) = (Fixture::new(has_level_3), Model::default());
-        let mut steps_in_form = [0; 2];
-        for (field_count, value_bytes) in [(8, 20), (8, 1_500), (160, 4), (40, 200)] {
-            for _ in 0..150 {
-                step(&f, &mut model, field_count, value_bytes).await;
-                assert_eq!(f.hash.len().await.unwrap(), model.0.len() as u64);
-                let is_compact = f.is_compact().await;
-                if is_compact {
-                    assert_eq!(f.scan(Some(0), 128).await, model.0, "in insertion order");
-                }
-                let found = f.scan(Some(0), 1 + f.below(50)).await;
-                assert_eq!(sorted(found), sorted(model.0.clone()));
-                steps_in_form[usize::from(is_compact)] += 1;
+    let (f, mut model) = (Fixture::new(), Model::default());
+    let mut steps_in_form = [0; 2];
+    for (field_count, value_bytes) in [(8, 20), (8, 1_500), (160, 4), (40, 200)] {
+        for _ in 0..150 {
+            step(&f, &mut model, field_count, value_bytes).await;
+            assert_eq!(f.hash.len().await.unwrap(), model.0.len() as u64);
+            let is_compact = f.is_compact().await;
+            if is_compact {
+                assert_eq!(f.scan(Some(0), 128).await, model.0, "in insertion order");
             }
+            let found = f.scan(Some(0), 1 + f.below(50)).await;
+            assert_eq!(sorted(found), sorted(model.0.clone()));
+            steps_in_form[usize::from(is_compact)] += 1;
         }
-        assert_eq!(steps_in_form.map(|steps| steps > 0), [true, has_level_3]);
     }
+    assert_eq!(steps_in_form.map(|steps| steps > 0), [true; 2]);
 }

@@ -27,9 +27,7 @@ impl Group<'_> {
             None => None,
         };
         let row = self.set_seen(name, now_ms).await?;
-        if self.stream.rows.dba().has_level_3() {
-            self.stream.put(self.inactive_key(row), active_ms.to_bytes()?).await?;
-        }
+        self.stream.put(self.inactive_key(row), active_ms.to_bytes()?).await?;
         Ok(())
     }
 

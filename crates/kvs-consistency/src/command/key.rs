@@ -71,7 +71,7 @@ impl KeyCommand {
                 Some(header) => Some(super::size::of(&rows, header, exact_rows).await?),
                 None => None,
             }),
-            Self::CheckLevel3 => Answer::value(()),
+            Self::Reserved => return Err(DbaError::decode("command", "its number is reserved")),
             Self::Idempotent { .. } => {
                 return Err(DbaError::decode(
                     "command",

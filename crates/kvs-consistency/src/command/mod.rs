@@ -8,8 +8,6 @@
 //!
 //! The first number in the postcard is the command's row in the registry. For a data type, the second number selects the
 //! type's command. Both numbers follow the order of the variants and never change.
-//!
-//! The owner refuses a command of a feature level that its ring hasn't reached; see [`Command::check_level`].
 
 mod build;
 mod decode;
@@ -24,13 +22,13 @@ mod usage;
 
 use std::sync::Arc;
 
-use kvs_core::entity::operation::{Access, Context, LifecycleStep, Since};
+use kvs_core::entity::operation::{Access, Context, LifecycleStep};
 use kvs_core::entity::typed::stamp;
 use kvs_core::entity::{Rows, header};
 use kvs_core::env::Env;
 use kvs_core::internal::binary;
 use kvs_core::limits::at_most;
-use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Result};
+use kvs_core::{Batch, CallOptions, Dba, DbaError, Result};
 use kvs_macros::boxed;
 
 use crate::limits::COMMAND_BYTES_MAX;
@@ -108,38 +106,6 @@ impl Command {
             Self::Lease(command) => write_unless(command.is_query(), Access::ReadRow),
             command => command.operation_access().unwrap_or(Access::Write),
         }
-    }
-
-    /// Returns the feature level that the command needs.
-    pub(crate) fn since(&self) -> Since {
-        match self {
-            Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
-            Self::Replies(_)
-            | Self::Remnants { .. }
-            | Self::Key(KeyCommand::RedirectReply { .. })
-            | Self::Build(BuildCommand::Retire { .. }) => Since::Level5,
-            command => command.operation_since().unwrap_or(Since::FirstRelease),
-        }
-    }
-
-    /// Returns whether a ring may refuse the command until its feature level is raised.
-    pub(crate) fn may_need_upgrade(&self) -> bool {
-        self.clone().split_key().is_ok_and(|(command, _)| command.since() >= Since::Level4)
-    }
-
-    /// Fails if the command needs a feature level that the ring hasn't reached. The owner calls this once it has locked the
-    /// entity.
-    pub(crate) fn check_level(&self, store: &dyn EntityStore, name: &[u8]) -> Result<()> {
-        let supports = |since| store.cluster().supports(name, since);
-        if supports(Since::LATEST) {
-            return Ok(());
-        }
-        // A write with an idempotency key needs the level of the command that it wraps.
-        let since = if self.has_key() { self.clone().split_key()?.0.since() } else { self.since() };
-        if supports(since) {
-            return Ok(());
-        }
-        Err(crate::registry::needs_upgrade())
     }
 
     /// Returns whether the command needs nothing but its entity's rows, and no service of the store.

@@ -170,9 +170,6 @@ fn begin<'a>(
     let Some(turn) = turn else {
         return Either::Right(Box::pin(with_lock(store, name, command, digest, options, env)));
     };
-    if let Err(error) = command.check_level(store, name) {
-        return Either::Left(ready(Err(error.into())));
-    }
     let stored = || store.rows_of(&turn).try_get(name, &header::CLUSTERING)?.ok();
     let recorder = Recorder::for_call(store, options).filter(|_| !command.is_query());
     if recorder.is_none()
@@ -341,11 +338,9 @@ async fn with_store(
             store.catalog().names(&prefix.0, &place, page_items(limit), options).await?,
         ),
         Command::Replies(ReplyCommand::Names { ref prefix, ref place }) => {
-            command.check_level(store, &name)?;
             Answer::value(Box::pin(ReplyCommand::list(store, &prefix.0, place, options)).await?)
         }
         Command::Remnants { ref place } => {
-            command.check_level(store, &name)?;
             Answer::value(Box::pin(remnants::list(store, place, options)).await?)
         }
         Command::Count { place } => {

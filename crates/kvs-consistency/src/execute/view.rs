@@ -79,7 +79,6 @@ pub(super) async fn query_owner(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Option<Started<Answer>>, Failure> {
-    query.check_level(store, name)?;
     let has_credit = store.prefetch().is_some_and(|it| it.try_spend(name));
     let turn = has_credit.then(|| store.snapshots().begin_query(name, options));
     let Some(turn) = turn.flatten() else { return Ok(None) };

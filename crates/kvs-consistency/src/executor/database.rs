@@ -66,11 +66,7 @@ impl Executor {
             return self.clone();
         };
         let (database, inner) = split_view(&self.without_events().0);
-        Self(
-            view(database, Arc::new(Reporting { inner, store, subscribers })),
-            self.claim(),
-            self.2,
-        )
+        Self(view(database, Arc::new(Reporting { inner, subscribers })), self.claim(), self.2)
     }
 
     /// Reverses [`with_events`](Self::with_events), which has an example.
@@ -95,7 +91,7 @@ impl Executor {
     }
 }
 
-/// Returns a view of the same database whose calls belong to `job`. The ring must have feature level 5.
+/// Returns a view of the same database whose calls belong to `job`.
 pub fn for_job(executor: &Executor, job: u64) -> Executor {
     let (database, store) = split_view(&executor.0);
     Executor(

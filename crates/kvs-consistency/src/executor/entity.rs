@@ -108,7 +108,7 @@ impl Entity {
         command: Command,
     ) -> impl Future<Output = Result<A, Failure>> {
         // An `async fn` would reserve space for the command in its future, and thousands are in flight.
-        let claim = claim_for(&self.claim, &command, &*self.entities, &self.name);
+        let claim = claim_for(&self.claim, &command);
         let run = |command: Command| {
             self.entities.run(&self.name, command.with_claim(claim), &self.options)
         };
@@ -122,7 +122,7 @@ impl Entity {
     /// Returns the name and the command that [`run`](Self::run) would send, for a batch.
     pub(crate) fn prepare(&self, command: Command) -> kvs_core::Result<(Arc<[u8]>, Command)> {
         command.check()?;
-        let claim = claim_for(&self.claim, &command, &*self.entities, &self.name);
+        let claim = claim_for(&self.claim, &command);
         let command = match &self.options.idempotency_key {
             Some(key) => command.with_key(key)?,
             None => command,
@@ -161,12 +161,7 @@ impl Entity {
     }
 }
 
-/// Returns the claim to send with `command` to the entity `name`.
-pub(crate) fn claim_for(
-    claim: &Option<Claim>,
-    command: &Command,
-    entities: &dyn Entities,
-    name: &[u8],
-) -> Option<Claim> {
-    claim.as_ref().filter(|_| command.takes_claim() && entities.checks_types(name)).cloned()
+/// Returns the claim to send with `command`.
+pub(crate) fn claim_for(claim: &Option<Claim>, command: &Command) -> Option<Claim> {
+    claim.as_ref().filter(|_| command.takes_claim()).cloned()
 }

@@ -252,10 +252,6 @@ impl Entities for Executor {
         self.0.read_throttle()
     }
 
-    fn checks_types(&self, name: &[u8]) -> bool {
-        self.0.checks_types(name)
-    }
-
     fn is_transaction(&self) -> bool {
         self.0.is_transaction()
     }

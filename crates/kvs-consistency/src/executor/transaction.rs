@@ -30,8 +30,7 @@ const BACKOFF: Backoff = Backoff::from_millis(4, 500);
 /// A transaction holds the locks of its entities, so keep it short. Use only its own handles for those entities: a
 /// command through the store's handles, or a second transaction in the same task, would deadlock with it.
 ///
-/// On a cluster, its entities may be in up to 256 buckets. If they are in several, it may write 4 MiB and take 10 seconds, and the
-/// ring needs feature level 5 ([`Apart`](kvs_core::DbaError::Apart)).
+/// On a cluster, its entities may be in up to 256 buckets. If they are in several, it may write 4 MiB and take 10 seconds.
 ///
 /// If another process holds the locks, it does so for up to 2 seconds between commands and 10 seconds in total. After that, or
 /// after a failover, a concurrent change makes the transaction fail with a [conflict](kvs_core::DbaError::is_conflict).
@@ -223,10 +222,6 @@ impl Entities for Handles {
     async fn run(&self, name: &Arc<[u8]>, command: Command, _: &CallOptions) -> Result<Answer> {
         command.check()?;
         self.run_checked(name, command).await
-    }
-
-    fn checks_types(&self, _: &[u8]) -> bool {
-        true
     }
 
     fn is_transaction(&self) -> bool {

@@ -114,7 +114,7 @@ impl<T: Value> Registers<T> {
     ) -> BoxStream<'static, A> {
         let commands = commands.into_iter().map(|(name, command)| {
             let command = Command::Register(command);
-            let claim = claim_for(&self.claim, &command, &*self.entities, &name);
+            let claim = claim_for(&self.claim, &command);
             (Arc::from(name), command.with_claim(claim))
         });
         let answers = run_all(self.entities.clone(), commands.collect(), self.options.clone());

@@ -132,7 +132,7 @@ impl<M: Serialize + DeserializeOwned + Send + Sync + 'static, S: Score> Board<M,
     /// and the other periods don't change. For ties, the entries count as submitted in the order in which they are added. A board
     /// with a size limit keeps the best. See [`Replacement`] for an example.
     ///
-    /// Replacing a closed period is a [correction](Self::correct), and needs feature level 4. It raises the period's revision, and
+    /// Replacing a closed period is a [correction](Self::correct). It raises the period's revision, and
     /// conflicts only with other changes of that period. In a league, each entry keeps its seat and its move, and a member without
     /// a seat is refused. A league's open period can't be replaced.
     pub async fn replacement(

@@ -18,7 +18,7 @@ use crate::registry::{Command, NO_PART, Row};
 pub struct StoredReplies(Executor);
 
 impl StoredReplies {
-    /// Returns the replies of a store, or `None` if it refuses the access: below feature level 5, or to a user who isn't an
+    /// Returns the replies of a store, or `None` if it refuses the access to a user who isn't an
     /// administrator. On a node, this sends no message.
     pub async fn of(entities: &Executor) -> Result<Option<Self>> {
         let this = Self(entities.all_databases());

@@ -14,7 +14,6 @@ use kvs_core::entity::header::LOADING;
 use kvs_core::entity::operation::LifecycleStep;
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::env::Env;
-use kvs_core::internal::simulated::Safeguard;
 use kvs_core::{CallOptions, CommandId, Database, DbaError, EntityStore, Outcome};
 use tokio::task::yield_now;
 
@@ -120,8 +119,7 @@ impl Courier {
             Some(sender) => &**sender,
             None => &local,
         };
-        let waits = Safeguard::ClosingsWait.is_on();
-        if let Some(outgoing) = outbox.next.as_ref().filter(|_| waits) {
+        if let Some(outgoing) = &outbox.next {
             check_not_moving(sender, name, &feed_of(name, outgoing)).await?;
         }
         let usage = Usage::Command { uses_value: true, uses_key: false, changes_redis_key: false };
@@ -132,7 +130,7 @@ impl Courier {
             }
         }
         // A move that starts now leaves an entry in database 0 behind, so its receipt needs another check.
-        let checks_moves = waits && Database::of(name).is_zero();
+        let checks_moves = Database::of(name).is_zero();
         let delivered = deliver(sender, name, data_type, &options, checks_moves).await;
         delivered.inspect_err(|error| {
             if error.is_refusal() {

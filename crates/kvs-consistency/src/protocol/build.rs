@@ -30,7 +30,7 @@ pub enum BuildCommand {
     /// Makes the commit of the transaction end the fences of `holder` on its entities. Returns `()`.
     Unfence { holder: u64 },
     /// Ends the build, and keeps its value as the remnant of an entity that was deleted at `deleted_ms`. If it `replaces`, it deletes
-    /// the existing remnants with that time. Returns `()`. It needs feature level 5.
+    /// the existing remnants with that time. Returns `()`.
     Retire { id: u64, deleted_ms: u64, replaces: bool },
 }
 

@@ -67,8 +67,8 @@ pub enum KeyCommand {
         /// The number of rows up to which the size is exact.
         exact_rows: u32,
     },
-    /// Returns `()`. Needs feature level 3, so it tells a client whether the ring has reached that.
-    CheckLevel3,
+    /// Is refused. It keeps the number of the next variant, whose bytes are stored.
+    Reserved,
     /// Like [`StoreReply`](Self::StoreReply) without a reply, but for the lowest name. It tells a retry to look at the other names.
     /// It is refused if this entity has the key already, even an expired one.
     RedirectReply {
@@ -92,11 +92,7 @@ impl KeyCommand {
     pub(crate) fn is_query(&self) -> bool {
         matches!(
             self,
-            Self::Lifetime { .. }
-                | Self::FindReply { .. }
-                | Self::Shapes
-                | Self::Size { .. }
-                | Self::CheckLevel3
+            Self::Lifetime { .. } | Self::FindReply { .. } | Self::Shapes | Self::Size { .. }
         )
     }
 }

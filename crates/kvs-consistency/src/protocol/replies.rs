@@ -5,7 +5,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::Place;
 use serde::{Deserialize, Serialize};
 
-/// A command on the stored replies of a name, whose entity needn't exist. It needs feature level 5.
+/// A command on the stored replies of a name, whose entity needn't exist.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ReplyCommand {

@@ -50,12 +50,6 @@ macro_rules! registry {
                 }
             }
 
-            pub(crate) fn operation_since(&self) -> Option<Since> {
-                match self.untyped() {
-                    $($(Self::$variant(command) => Some(<$operation as Operation>::since(command)),)?)*
-                    _ => None,
-                }
-            }
 
             pub(crate) fn check_operation(&self) -> kvs_core::Result<()> {
                 match self.untyped() {

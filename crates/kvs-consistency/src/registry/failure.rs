@@ -1,12 +1,10 @@
 //! The error of any command.
 //!
-//! Four data types had their own variant before [`Failure::Refused`] existed, and keep it for compatibility. A new data
-//! type adds nothing here.
+//! Four data types have their own variant. A new data type uses [`Failure::Refused`], and adds nothing here.
 
 use kvs_collections::RegisterError;
-use kvs_core::entity::operation::{OperationError, Refusal, Since};
+use kvs_core::entity::operation::{OperationError, Refusal};
 use kvs_core::file::FileError;
-use kvs_core::internal::DATABASE_ACCESS;
 use kvs_core::{DbaError, Outcome};
 use kvs_sort::LeaderboardError;
 use kvs_sort::table::TableError;
@@ -71,22 +69,6 @@ impl Failure {
         }
     }
 
-    /// Returns `false`. Every owner knows all commands of its ring's feature level.
-    #[deprecated(since = "0.1.2", note = "it is always false")]
-    pub fn is_unknown_command(&self) -> bool {
-        false
-    }
-
-    /// Names the cause if a node of an older release couldn't decode a command of the level `since`.
-    pub(crate) fn explained(self, since: Since) -> Self {
-        match self {
-            Self::Dba(DbaError::Decode { what: COMMAND, .. }) if since >= Since::Level4 => {
-                needs_upgrade().into()
-            }
-            failure => failure,
-        }
-    }
-
     /// Returns the entity's name in the error of a data type.
     pub(crate) fn name_mut(&mut self) -> Option<&mut String> {
         match self {
@@ -126,26 +108,6 @@ impl Failure {
             ),
             _ => true,
         }
-    }
-}
-
-/// Returns the refusal of a command that needs a higher feature level.
-pub(crate) fn needs_upgrade() -> DbaError {
-    DbaError::Unsupported { operation: "this command", on: "before `kvs ring upgrade`" }
-}
-
-/// Returns whether `error` may be the refusal of a command that needs a higher feature level. The caller can't tell for sure: the
-/// previous release fails to decode the command, and the wire format has no variant for [`DbaError::Unsupported`]. Nothing was
-/// changed, so the caller can send an older command instead.
-pub(crate) fn may_be_unsupported(error: &DbaError) -> bool {
-    match error {
-        DbaError::Unsupported { .. } | DbaError::Decode { what: COMMAND | READ_BY_OWNER, .. } => {
-            true
-        }
-        DbaError::Ring { operation, outcome: Outcome::NotApplied, is_retryable: false, .. } => {
-            *operation != DATABASE_ACCESS
-        }
-        _ => false,
     }
 }
 
@@ -203,22 +165,3 @@ convert!(
 pub(super) const COMMAND: &str = "command";
 /// The subject named in a decode error that comes from the owner.
 pub(super) const READ_BY_OWNER: &str = "data at the entity's owner";
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::registry::wire_error::WireError;
-
-    #[test]
-    fn a_closed_database_is_not_mistaken_for_an_old_ring() {
-        let received = |error| DbaError::from(WireError::from(&Failure::Dba(error)).into_failure());
-        let moved = || DbaError::Ring {
-            operation: DATABASE_ACCESS,
-            reason: "database 0 has moved to database 1".to_owned(),
-            outcome: Outcome::NotApplied,
-            is_retryable: false,
-        };
-        assert!(may_be_unsupported(&received(needs_upgrade())));
-        assert!(!may_be_unsupported(&moved()) && !may_be_unsupported(&received(moved())));
-    }
-}

@@ -20,7 +20,7 @@ mod wire_error;
 use futures_util::future::BoxFuture;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::lifecycle::{RowLayout, WithGeneration};
-use kvs_core::entity::operation::{Context, LifecycleStep, Operation, Since};
+use kvs_core::entity::operation::{Context, LifecycleStep, Operation};
 use kvs_core::entity::typed::{TypeCheck, ValueUse};
 use kvs_core::entity::{Place, header};
 
@@ -31,7 +31,6 @@ use crate::protocol::{
 pub(crate) use board::{FeedItem, FeedPage};
 use dispatch::registry;
 pub use failure::Failure;
-pub(crate) use failure::{may_be_unsupported, needs_upgrade};
 pub(crate) use replies::{is_dumped_in_one_page, redact_marker, redact_row};
 pub(crate) use wire_error::WireError;
 
@@ -131,7 +130,7 @@ registry! {
     /// Lists, dumps or restores stored replies.
     Replies(ReplyCommand),
     /// Returns a page of the deleted or expired entities of database 0 that have undelivered feed entries, as
-    /// [`Names`](kvs_core::entity::Names). It needs feature level 5.
+    /// [`Names`](kvs_core::entity::Names).
     Remnants {
         /// The cursor to start from.
         place: Place,

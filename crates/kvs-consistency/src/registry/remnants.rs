@@ -1,7 +1,6 @@
 //! Writes and finds the [remnants](kvs_core::internal::remnant) of entities that have an outbox.
 
 use kvs_core::codec::Bytes;
-use kvs_core::entity::operation::Since;
 use kvs_core::entity::{EntityName, Names, Place, Rows, header};
 use kvs_core::env::Clock;
 use kvs_core::internal::remnant::Remnant;
@@ -57,16 +56,6 @@ pub(crate) fn touches_outbox(writes: &Batch) -> bool {
 
 /// Adds to the `writes` of a locked entity what keeps the copy of its header up to date. Call it just before the submit.
 pub(crate) async fn update(store: &dyn EntityStore, name: &[u8], writes: &mut Batch) -> Result<()> {
-    let remnant_keys = |writes: &Batch| {
-        let puts = writes.ops().iter().filter(|op| op.value().is_some()).map(Op::clustering);
-        Vec::from_iter(puts.filter(|key| Remnant::is_key(key)).map(<[u8]>::to_vec))
-    };
-    // An older node would delete the rows, and leave the remnant.
-    if !store.cluster().supports(name, Since::Level5) {
-        let keys = remnant_keys(writes);
-        writes.extend(keys.into_iter().map(|clustering| Op::Delete { clustering }));
-        return Ok(());
-    }
     let written = writes.ops().iter().rfind(|op| op.clustering().is_empty()).and_then(Op::value);
     let Some(header) = written.filter(|it| DataType::with_outbox(it).is_some()) else {
         return Ok(());

@@ -158,10 +158,6 @@ impl Entities for DatabaseView {
         self.store.read_throttle()
     }
 
-    fn checks_types(&self, name: &[u8]) -> bool {
-        self.store.checks_types(&self.database.qualify(name))
-    }
-
     fn is_transaction(&self) -> bool {
         self.store.is_transaction()
     }

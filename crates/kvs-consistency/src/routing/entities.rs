@@ -133,13 +133,6 @@ pub trait Entities: Send + Sync + 'static {
         None
     }
 
-    /// Returns whether handles may attach the type of their values to commands on the entity `name`, so that its owner checks
-    /// and stores it. Such a command is a [`Command::Typed`], which only [`Command::to_bytes`] can encode. A transport that passes
-    /// commands on unchanged can return `true`.
-    fn checks_types(&self, _name: &[u8]) -> bool {
-        false
-    }
-
     /// Returns whether the commands belong to an open transaction, which fails if one names any other entity.
     fn is_transaction(&self) -> bool {
         false

@@ -14,7 +14,7 @@ use crate::registry::Command;
 use crate::reply::Answer;
 use crate::transaction::OpenTransaction;
 
-/// Adds a job id to every call that has none. `inner` takes stored names. The ring must have feature level 5.
+/// Adds a job id to every call that has none. `inner` takes stored names.
 pub(crate) struct JobRouter {
     pub(crate) inner: Arc<dyn Entities>,
     pub(crate) job: u64,
@@ -81,9 +81,5 @@ impl Entities for JobRouter {
 
     fn changes(&self) -> Option<Arc<Changes>> {
         self.inner.changes()
-    }
-
-    fn checks_types(&self, name: &[u8]) -> bool {
-        self.inner.checks_types(name)
     }
 }

@@ -103,10 +103,6 @@ impl Entities for Local {
         transaction::begin(store, env, names.clone(), unchanged, options).await.map(Some)
     }
 
-    fn checks_types(&self, _: &[u8]) -> bool {
-        true
-    }
-
     fn changes(&self) -> Option<Arc<Changes>> {
         self.store.changes()
     }

@@ -20,7 +20,6 @@ use futures_util::future::{join, join_all};
 use futures_util::stream::{BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::capability::Usage;
-use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
 use kvs_core::internal::staging::FenceWait;
@@ -41,7 +40,7 @@ use crate::protocol::ReplyCommand;
 use crate::protocol::batch::{BYTES_MAX, COMMANDS_MAX, CONCURRENCY, Several};
 use crate::protocol::lease::LeaseCommand;
 use crate::protocol::transaction::Unchanged;
-use crate::registry::{Command, Failure, NO_PART, needs_upgrade};
+use crate::registry::{Command, Failure, NO_PART};
 use crate::reply::Answer;
 use crate::transaction::{self, OpenTransaction};
 use crate::waves::in_waves;
@@ -125,10 +124,6 @@ impl NodeEntities {
         // The replica doesn't show a pipeline's uncommitted writes.
         let is_behind = || options.pending.as_ref().is_some_and(|it| it.is_behind());
         if !query.is_query() || !query.is_rows_only() || is_behind() {
-            return Ok(None);
-        }
-        // The owner refuses it. A reply would tell the caller that every node knows the query.
-        if query.since() >= Since::Level5 && query.check_level(&*self.store, name).is_err() {
             return Ok(None);
         }
         if query.is_header_only() {
@@ -398,11 +393,6 @@ impl Entities for NodeEntities {
                 let listing = move |prefix, place| Command::Names { prefix, place, limit };
                 return Box::pin(self.names(prefix, place, listing, options)).await;
             }
-            Command::Replies(_) | Command::Remnants { .. }
-                if !self.store.cluster().supports(name, Since::Level5) =>
-            {
-                return Err(needs_upgrade());
-            }
             Command::Replies(ReplyCommand::Names { prefix, place }) => {
                 let listing =
                     |prefix, place| Command::Replies(ReplyCommand::Names { prefix, place });
@@ -525,10 +515,6 @@ impl Entities for NodeEntities {
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {
         Some(&self.waiter_reads)
-    }
-
-    fn checks_types(&self, _: &[u8]) -> bool {
-        true
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {

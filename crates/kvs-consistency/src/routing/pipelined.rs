@@ -78,8 +78,4 @@ impl Entities for Pipelined {
     fn changes(&self) -> Option<Arc<Changes>> {
         self.store.changes()
     }
-
-    fn checks_types(&self, name: &[u8]) -> bool {
-        self.store.checks_types(name)
-    }
 }

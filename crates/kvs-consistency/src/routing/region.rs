@@ -202,10 +202,6 @@ pub(super) fn reason_of(error: DbaError) -> String {
 /// All reads go to the owner, which is fresh enough for any session. Each reply advances the command's session.
 #[async_trait]
 impl Entities for EntityRegion {
-    fn checks_types(&self, _: &[u8]) -> bool {
-        true
-    }
-
     async fn execute(
         &self,
         name: &Arc<[u8]>,

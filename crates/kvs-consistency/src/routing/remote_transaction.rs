@@ -24,7 +24,7 @@ use tokio::sync::Mutex;
 use super::entities::Entities;
 use crate::protocol::lease::{Granted, LeaseCommand};
 use crate::protocol::transaction::{StepReply, Together, Unchanged, bytes};
-use crate::registry::{Command, Failure, may_be_unsupported};
+use crate::registry::Command;
 use crate::reply::Answer;
 use crate::transaction::{Names, OpenTransaction, ended, failed};
 
@@ -129,10 +129,6 @@ impl OpenTransaction for Remote {
                 // A query changes nothing, so later steps needn't repeat it.
                 sent.commands.pop_if(|_| command.is_query());
                 Ok(answer)
-            }
-            // The step was not recorded, so the caller can still send an older command instead.
-            Err(error) if may_be_unsupported(&error) && command.may_need_upgrade() => {
-                Ok(Failure::from(error).into())
             }
             Err(error) => {
                 *failed = Some(self::failed(&error));

@@ -13,10 +13,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use kvs_core::entity::Changes;
-use kvs_core::entity::operation::Since;
 use kvs_core::env::Env;
 use kvs_core::internal::key_events::KeyEvents;
-use kvs_core::{CallOptions, Dba, EntityStore, Result};
+use kvs_core::{CallOptions, Dba, Result};
 
 use super::cross_bucket::CrossBucket;
 use super::entities::Entities;
@@ -44,15 +43,12 @@ pub(super) fn split(message: &[u8]) -> (bool, &[u8]) {
 /// Sets [`CallOptions::reports_events`] while notifications are on. Otherwise a call costs one more atomic load.
 pub(crate) struct Reporting {
     pub(crate) inner: Arc<dyn Entities>,
-    pub(crate) store: Arc<dyn EntityStore>,
     pub(crate) subscribers: Arc<KeyEvents>,
 }
 
 impl Reporting {
     fn is_on(&self, options: &CallOptions) -> bool {
-        self.subscribers.wants_writes()
-            && options.restore.is_none()
-            && self.store.cluster().supports(&[], Since::Level5)
+        self.subscribers.wants_writes() && options.restore.is_none()
     }
 
     fn options<'a>(&self, options: &'a CallOptions) -> Cow<'a, CallOptions> {
@@ -125,10 +121,6 @@ impl Entities for Reporting {
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {
         self.inner.read_throttle()
-    }
-
-    fn checks_types(&self, name: &[u8]) -> bool {
-        self.inner.checks_types(name)
     }
 
     fn is_transaction(&self) -> bool {

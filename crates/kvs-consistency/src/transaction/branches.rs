@@ -8,7 +8,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kvs_core::codec::Bytes;
-use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Rows, Turn};
 use kvs_core::env::{Background, Env};
 use kvs_core::internal::two_phase::{BranchId, Decision, Intent, TwoPhase, Unresolved};
@@ -350,7 +349,7 @@ impl Branches {
 
 /// Returns whether transactions on the ring of `store` may span buckets.
 pub(crate) fn may_span_buckets(store: &dyn EntityStore) -> bool {
-    store.as_two_phase().is_some() && store.cluster().supports(&[], Since::Level5)
+    store.as_two_phase().is_some()
 }
 
 fn forget(ids: &[u64]) -> Batch {

@@ -14,7 +14,7 @@ use super::open::Open;
 use super::{Names, OpenTransaction, ended, may_span_buckets, record_build, retryable};
 use crate::protocol::BuildCommand;
 use crate::protocol::transaction::Unchanged;
-use crate::registry::{Command, Failure};
+use crate::registry::Command;
 use crate::reply::Answer;
 
 /// Begins a transaction on entities that `store` owns.
@@ -157,9 +157,6 @@ impl OpenTransaction for Local {
         let State::Open(open) = &mut *state else {
             return Err(ended());
         };
-        if let Err(error) = command.check_level(&*self.store, name) {
-            return Ok(Failure::from(error).into());
-        }
         if command.is_skipped_on_standby(&*self.store) {
             return Ok(Answer::value(()));
         }

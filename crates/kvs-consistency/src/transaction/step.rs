@@ -65,7 +65,6 @@ pub(super) async fn run_step(
     let mut last = None;
     for (entity, command) in commands {
         let command = Command::from_bytes(&command.0)?;
-        command.check_level(store, &entity.0)?;
         last = Some(match command.is_skipped_on_standby(store) {
             true => Answer::value(()),
             false => open.run(store, &entity.0.into(), command, env).await?,

@@ -3,13 +3,11 @@
 mod board;
 mod equivalence;
 mod expiry;
-mod feature_level;
 mod feed;
 mod hash;
 mod idempotency;
 mod pages;
 mod refused;
-mod released_store;
 mod schema_upgrade;
 mod slow_disk;
 mod string;
@@ -35,10 +33,6 @@ struct Owner {
 
 #[async_trait]
 impl Entities for Owner {
-    fn checks_types(&self, _: &[u8]) -> bool {
-        true
-    }
-
     async fn execute(
         &self,
         name: &Arc<[u8]>,

@@ -69,10 +69,6 @@ struct ClearsAfterQuery(Executor);
 
 #[async_trait]
 impl Entities for ClearsAfterQuery {
-    fn checks_types(&self, _: &[u8]) -> bool {
-        true
-    }
-
     async fn execute(
         &self,
         name: &Arc<[u8]>,

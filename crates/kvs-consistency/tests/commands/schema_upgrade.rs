@@ -46,10 +46,6 @@ struct Timed(Executor, Mutex<Vec<(Instant, Instant)>>);
 
 #[async_trait]
 impl Entities for Timed {
-    fn checks_types(&self, _: &[u8]) -> bool {
-        true
-    }
-
     async fn execute(
         &self,
         name: &Arc<[u8]>,

@@ -14,7 +14,7 @@ use kvs_core::{Dba, Store};
 use kvs_rng::coordinator::{Layouts, PeerError, Peers};
 use kvs_rng::hash::Hashing;
 use kvs_rng::identity::{ClusterId, Incarnation, NodeId};
-use kvs_rng::layout::{Change, Layout, Level, Member, VIRTUAL_NODES_DEFAULT};
+use kvs_rng::layout::{Change, Layout, Member, VIRTUAL_NODES_DEFAULT};
 use kvs_rng::log::{Logs, Start};
 use kvs_sharding::{Config, Sharding};
 use parking_lot::Mutex;
@@ -116,8 +116,7 @@ impl Cluster {
         let hashing = Hashing::new(32, 16).unwrap();
         let found = Layout::found(cluster, "t", hashing, VIRTUAL_NODES_DEFAULT, quorum, member(0));
         let join = |layout: Layout, n| layout.apply(&Change::Join(member(n))).unwrap();
-        let layout =
-            Mutex::new(Arc::new((1..nodes).fold(found.unwrap().with_level(Level::LATEST), join)));
+        let layout = Mutex::new(Arc::new((1..nodes).fold(found.unwrap(), join)));
         let (nodes, cut, calls) = (Mutex::default(), Mutex::default(), Mutex::default());
         let links = Arc::new(Links { nodes, layout, cut, down: Mutex::default(), calls });
         let mut entities = Vec::new();

@@ -80,7 +80,7 @@ impl ExpiryHorizon {
 }
 
 /// Returns whether `engine` holds the state of a ring node, or can't be read.
-pub(super) fn may_belong_to_node(engine: &dyn Engine) -> bool {
+fn may_belong_to_node(engine: &dyn Engine) -> bool {
     let meta = RowKind::Meta as u8;
     let range = (Bound::Included(vec![meta]), Bound::Excluded(vec![meta + 1]));
     let mut is_node = false;

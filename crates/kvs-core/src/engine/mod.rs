@@ -291,17 +291,6 @@ pub trait Engine: Send + Sync + 'static {
         EngineStats::default()
     }
 
-    /// Lets the engine of a ring node keep large values in blob files, which 0.1.2 can read but not maintain. The engine of
-    /// an embedded store needs no permission. Must be cheap, and lasts until the engine is closed.
-    ///
-    /// ```
-    /// use kvs_core::engine::{Engine, memory::Memory};
-    ///
-    /// // Most engines have no blob files.
-    /// Memory::default().allow_blob_files();
-    /// ```
-    fn allow_blob_files(&self) {}
-
     /// Returns the time up to which the engine drops expired rows, or `None` if it never drops them.
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         None

@@ -207,10 +207,6 @@ impl Dba for CachedRows {
         self.rows.prefetch()
     }
 
-    fn has_level_3(&self) -> bool {
-        true
-    }
-
     fn ranks(&self) -> Option<&dyn Ranks> {
         Some(self)
     }

@@ -20,12 +20,12 @@ use crate::binary;
 use crate::codec::Value;
 use crate::dba::{Dba, get_row};
 use crate::error::{DbaError, Result};
-use crate::format::{ending, typed};
+use crate::format::{expiry, typed};
 use crate::key::Key;
 use crate::options::CallOptions;
 use crate::scan::Scan;
 
-pub use crate::format::ending::ending;
+pub use crate::format::expiry::ending;
 
 const TAG: u8 = 0x01;
 /// The initial capacity for a state, which is enough for most types.
@@ -128,7 +128,7 @@ pub(super) fn generation(header: &[u8]) -> Result<u64> {
 
 /// Returns the expiry time in a header, in milliseconds since 1970 UTC.
 pub fn expires_at_ms(header: &[u8]) -> Option<u64> {
-    ending::split(header).0
+    expiry::split(header).0
 }
 
 /// Returns the same header with another expiry time, or without one.
@@ -144,7 +144,7 @@ pub fn expires_at_ms(header: &[u8]) -> Option<u64> {
 /// # Ok::<(), kvs_core::DbaError>(())
 /// ```
 pub fn with_expiry(header: Vec<u8>, expires_at_ms: Option<u64>) -> Vec<u8> {
-    match (ending::split(&header), expires_at_ms) {
+    match (expiry::split(&header), expires_at_ms) {
         ((None, _), None) => header,
         ((Some(_), plain), None) => plain.to_vec(),
         ((_, plain), Some(expires_at_ms)) => ending(plain, expires_at_ms),

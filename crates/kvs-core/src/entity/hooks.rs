@@ -1,7 +1,6 @@
 //! The services that a store offers to data types: entity locks, rank counts and change notifications.
 //!
-//! Data types call these functions. The [`Dba`] methods behind them are hidden, and exist so that implementations and
-//! wrappers written for earlier releases keep working.
+//! Data types call these functions, instead of the hidden [`Dba`] methods behind them.
 
 use std::sync::Arc;
 

@@ -60,7 +60,6 @@ pub mod operation;
 pub mod outbox;
 pub(crate) mod ranks;
 pub(crate) mod recent_builds;
-mod released;
 pub(crate) mod remnant;
 pub(crate) mod replies;
 mod rows;
@@ -100,20 +99,12 @@ pub use local::{Loading, LocalEntities};
 pub use names::{EntityName, Gone, KeyCount, Names, Place, Survey};
 pub use ranks::{CountedRows, Counts, CountsUpdate, RankCache, Ranking, Scanned, with_counts};
 use recent_builds::RecentBuilds;
-pub use released::CapabilityRef;
 pub use rows::{ReadAhead, Rows, read_headers_ahead, within};
 pub use scope::{Scope, lay_over};
 pub use store::EntityStore;
 pub use turn::{Begun, Turn};
 pub use undo::Marked;
 pub use view::{Validity, View};
-
-/// The former name of [`changelog`].
-pub use changelog as ledger;
-/// The former name of [`dump`].
-pub use dump as whole;
-/// The former name of [`lock()`].
-pub use hooks::lock as alone;
 
 /// Runs `command` on the entity `name`.
 ///

@@ -110,18 +110,6 @@ pub trait Operation: Serialize + DeserializeOwned + Clone + Send + Sync + 'stati
         None
     }
 
-    /// Returns the feature level that the owner requires for this command. Every serving ring has level 3, so override it only
-    /// for a command of a later level.
-    fn since(&self) -> Since {
-        Since::FirstRelease
-    }
-
-    /// Returns the equivalent command for a ring below feature level 2. The store never calls it.
-    #[deprecated(since = "0.1.2", note = "every serving ring has feature level 3")]
-    fn before_upgrade(&self, _is_upgraded: impl FnOnce() -> bool) -> Option<Self> {
-        None
-    }
-
     /// Returns what this command does with the entity's values, or `None` if the data type stores no
     /// [shapes](super::typed).
     fn value_use(&self) -> Option<ValueUse> {
@@ -196,29 +184,6 @@ pub enum Movement {
     },
     /// The command removes the items that it returns.
     Pop,
-}
-
-/// The oldest nodes that know a command or a data type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Since {
-    /// Every node knows it.
-    FirstRelease,
-    /// Nodes of the first release don't know it.
-    SecondRelease,
-    /// The command needs feature level 2.
-    Level2,
-    /// The command needs feature level 3.
-    Level3,
-    /// The command needs feature level 4.
-    Level4,
-    /// The command needs feature level 5.
-    Level5,
-}
-
-impl Since {
-    /// The newest feature level. A ring that supports it can run every command.
-    pub const LATEST: Self = Self::Level5;
 }
 
 /// An optional command that type-independent code runs, mostly in the background.

@@ -351,10 +351,6 @@ impl Dba for Scope {
         self.rows.prefetch()
     }
 
-    fn has_level_3(&self) -> bool {
-        self.rows.has_level_3()
-    }
-
     fn ranks(&self) -> Option<&dyn Ranks> {
         super::ranks(&*self.rows).map(|_| self as &dyn Ranks)
     }

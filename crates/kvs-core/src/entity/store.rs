@@ -1,8 +1,5 @@
 //! The contract of an entity store.
 
-use std::any::Any;
-use std::collections::BTreeSet;
-use std::future::ready;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -10,24 +7,15 @@ use futures_core::future::BoxFuture;
 
 use super::capability::{Catalog, ChangeLogs, Cluster, Snapshots, Transactions};
 use super::hooks::changes;
-use super::names::{Gone, KeyCount, Names, Place, Survey};
-use super::operation::Since;
-use super::released::{CapabilityRef, Released, with_released_methods};
 use super::turn::{Begun, Turn};
 use super::two_phase::TwoPhase;
-use super::view::View;
 use crate::batch::Batch;
-use crate::database::Database;
 use crate::dba::Dba;
-use crate::error::{DbaError, Result};
+use crate::error::Result;
 use crate::notify::Changes;
 use crate::options::CallOptions;
 use crate::prefetch::Prefetch;
 
-const NO_TRANSACTIONS: DbaError =
-    DbaError::Unsupported { operation: "a transaction", on: "in this store" };
-
-with_released_methods! {
 /// Serializes the commands of each entity. See the [module](super) for the guarantees.
 ///
 /// A store needs only [`begin`](Self::begin), [`submit`](Self::submit) and [`rows`](Self::rows). The provided methods
@@ -69,6 +57,7 @@ with_released_methods! {
 /// assert_eq!(store.rows().get(&Key::new("cup", [0x10])).await?, Some(vec![7]));
 /// # Ok::<(), DbaError>(()) }).unwrap();
 /// ```
+#[async_trait]
 pub trait EntityStore: Send + Sync + 'static {
     /// Locks the entity `name` for one command.
     ///
@@ -168,68 +157,4 @@ pub trait EntityStore: Send + Sync + 'static {
     fn as_two_phase(&self) -> Option<&dyn TwoPhase> {
         None
     }
-
-    /// A released method that [`Catalog::survey`] replaces.
-    #[doc(hidden)]
-    #[deprecated(since = "0.1.2", note = "use `Catalog::survey`")]
-    async fn gone(&self, cursor: &Place, limit: usize) -> Result<Gone> {
-        let Some(catalog) = self.as_catalog() else { return Ok(Gone::default()) };
-        catalog.survey(cursor, limit).await.map(|survey| (survey.gone, survey.next))
-    }
-}
-
-// What a store without a capability does. Each row is also a deprecated method of the trait: see `released.rs`.
-
-impl Transactions: transactions, as_transactions {
-    async fn begin_all as begin_all(&self, names: BTreeSet<Arc<[u8]>>, options: &CallOptions) -> Result<Begun> {
-        Err(NO_TRANSACTIONS)
-    }
-    async fn try_extend as try_extend(&self, turn: &mut Turn, name: &Arc<[u8]>) -> Result<bool> { Ok(false) }
-    fn submit_all as submit_all(&self, turn: Turn, writes: Vec<(Arc<[u8]>, Batch)>, result: Vec<u8>)
-        -> BoxFuture<'static, Result<()>> { Box::pin(ready(Err(NO_TRANSACTIONS))) }
-    fn rows_at as rows_at(&self, now_ms: u64) -> Arc<dyn Dba> { self.rows() }
-    fn watch as watch(&self, name: &Arc<[u8]>) -> Option<u64> { None }
-    fn is_unchanged as is_unchanged(&self, name: &[u8], token: u64) -> bool { false }
-}
-
-impl Snapshots: snapshots, as_snapshots {
-    async fn view as view(&self, name: &[u8], options: &CallOptions) -> Result<Option<View>> { Ok(None) }
-    async fn header as header(&self, name: &[u8], options: &CallOptions) -> Result<Option<Option<Vec<u8>>>> { Ok(None) }
-    async fn hold as pin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64> { Ok(0) }
-    fn held as pinned(&self, id: u64) -> Arc<dyn Dba> { self.rows() }
-}
-
-impl Catalog: catalog, as_catalog {
-    async fn names as names(&self, prefix: &[u8], cursor: &Place, limit: usize, options: &CallOptions)
-        -> Result<Names> { Err(DbaError::Unsupported { operation: "listing names", on: "on this store" }) }
-    async fn count as count(&self, database: Database, cursor: &Place, limit: usize, options: &CallOptions)
-        -> Result<KeyCount> { Err(DbaError::Unsupported { operation: "counting keys", on: "on this store" }) }
-    async fn survey as survey(&self, cursor: &Place, limit: usize) -> Result<Survey> {
-        let (gone, next) = self.gone(cursor, limit).await?;
-        Ok(Survey { gone, next, ..Survey::default() })
-    }
-    async fn unloaded as block_restores(&self) -> Box<dyn Any + Send> { Box::new(()) }
-}
-
-impl ChangeLogs: change_logs, as_change_logs {
-    async fn settled as wait_for_locks(&self) -> () {}
-    fn ledger as log_of(&self, name: &[u8]) -> Option<Arc<[u8]>> { None }
-    fn ledgers as logs(&self) -> Vec<Arc<[u8]>> { Vec::new() }
-}
-
-impl Cluster: cluster, as_cluster {
-    async fn part as part(&self, from: u32) -> Result<Option<(u32, Vec<u8>)>> {
-        Ok((from == 0).then(|| (0, b"names".to_vec())))
-    }
-    async fn flush as flush(&self, name: &[u8], options: &CallOptions) -> Result<()> {
-        Err(DbaError::Unsupported { operation: "flushing a bucket", on: "in this store" })
-    }
-    async fn resume as resume(&self, turn: Turn, options: &CallOptions) -> Result<Begun> {
-        Err(DbaError::Unsupported { operation: "resuming a transaction", on: "in this store" })
-    }
-    fn is_upgraded as is_upgraded(&self) -> bool { false }
-    fn supports as supports(&self, name: &[u8], since: Since) -> bool { true }
-    fn part_of as part_of(&self, name: &[u8]) -> Option<u32> { Some(0) }
-    fn neighbour as neighbour(&self, name: &[u8]) -> Option<Vec<u8>> { None }
-}
 }

@@ -6,6 +6,3 @@ pub mod envelope;
 pub mod expiry;
 pub mod stored_key;
 pub(crate) mod typed;
-
-/// The former name of [`expiry`].
-pub use expiry as ending;

@@ -217,15 +217,6 @@ impl Store {
         self.engine.stats()
     }
 
-    /// Calls [`Engine::allow_blob_files`]. A rebuild replaces the engine, so a node repeats the call.
-    ///
-    /// ```
-    /// kvs_core::Store::memory().allow_blob_files();
-    /// ```
-    pub fn allow_blob_files(&self) {
-        self.engine.allow_blob_files();
-    }
-
     /// Returns the time up to which the engine drops expired rows, or `None` if it never drops them.
     pub fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         self.engine.expiry_horizon()

@@ -109,7 +109,7 @@ pub struct MemberScrub {
     pub name: String,
     /// The member's ID, a UUID.
     pub id: String,
-    /// Absent if the member didn't answer, or runs a release before 0.1.3.
+    /// Absent if the member didn't answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<MemberDisk>,
     /// Names the first 100 ranges of data that the member can't read.

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use futures_util::future::{BoxFuture, FutureExt, join5};
 use kvs::Kvs;
 use kvs::archive::shipping::StandbyPhase;
-use kvs::cluster::{self, Condition, NodeId, Release, State, Status, StopBlocker, Unready};
+use kvs::cluster::{self, Condition, NodeId, State, Status, StopBlocker, Unready};
 use kvs::env::blocking;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -156,7 +156,7 @@ impl Node for Member {
                 jobs: jobs::running(&layout, backups),
                 databases: jobs::restricted(layout.states()),
                 entities,
-                intents: node.has_level(cluster::Level::V5).then(|| (&transactions).into()),
+                intents: Some((&transactions).into()),
                 problems,
                 standby: self.1.is_standby(),
                 ..ring(&status, &releases, &disks, &blockers)
@@ -179,7 +179,7 @@ fn is_recovering_data(status: &Status) -> bool {
 
 fn ring(
     status: &Status,
-    releases: &BTreeMap<NodeId, Release>,
+    releases: &BTreeMap<NodeId, String>,
     disks: &BTreeMap<NodeId, MemberDisk>,
     blockers: &[StopBlocker],
 ) -> RingStatus {
@@ -189,7 +189,6 @@ fn ring(
         cluster_name: Some(status.cluster_name.clone()),
         cluster_id: Some(status.cluster.to_string()),
         layout_version: Some(status.layout_version),
-        level: Some(status.level.number()),
         quorum: QuorumStatus {
             n: status.quorum.n.into(),
             w: status.quorum.w.into(),
@@ -210,7 +209,6 @@ fn ring(
         saved_by: status.saver.as_ref().filter(|it| !it.is_restore()).map(|it| it.name.clone()),
         restore: status.saver.as_ref().filter(|it| it.is_restore()).map(ToString::to_string),
         warning: status.warning.map(str::to_owned).or_else(|| status.zone_warning.clone()),
-        join_warning: None,
         standby: false,
         writes_stopped: None,
         jobs: Vec::new(),
@@ -247,7 +245,7 @@ fn member(
     status: &Status,
     member: &cluster::MemberStatus,
     copies: u32,
-    release: Option<&Release>,
+    release: Option<&String>,
     disk: Option<&MemberDisk>,
 ) -> MemberStatus {
     let is_recovering = member.id == status.node && is_recovering_data(status);
@@ -274,8 +272,7 @@ fn member(
         buckets: Some(member.share.replicas),
         share: Some(f64::from(member.share.replicas) / f64::from(copies.max(1))),
         hints: Some(member.hints),
-        version: release.map(|release| release.version.clone()),
-        level: release.map(|release| release.level.number()),
+        version: release.cloned(),
         disk: disk.cloned(),
     }
 }

@@ -24,9 +24,6 @@ pub struct RingPlan {
     pub bytes: Option<u64>,
     /// The effect on each member.
     pub members: Vec<MemberPlan>,
-    /// Set only by release 0.1.2, if the node has run transactions that fail there on a ring of several nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub join_warning: Option<String>,
 }
 
 /// The effect of a change on one member.
@@ -83,7 +80,6 @@ impl RingPlan {
             copies: forecast.copies,
             bytes,
             members: members.collect(),
-            join_warning: None,
         })
     }
 }

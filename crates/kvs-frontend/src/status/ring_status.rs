@@ -30,9 +30,6 @@ pub struct RingStatus {
     /// The layout version, which increases with each change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<u64>,
-    /// The feature level of the ring.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub level: Option<u16>,
     /// The replica count and the read and write quorums.
     pub quorum: QuorumStatus,
     /// Whether enough members are up for reads and writes. Some buckets may be unavailable nevertheless.
@@ -40,7 +37,7 @@ pub struct RingStatus {
     /// The buckets that have too few live replicas or no owner, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unavailable_buckets: Vec<u32>,
-    /// The intents of transactions across buckets on all members that answer, from feature level 5 on.
+    /// The intents of transactions across buckets on all members that answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub intents: Option<IntentStatus>,
     /// The reasons why the reporting node is not ready, such as a full disk, as messages.
@@ -70,7 +67,7 @@ pub struct RingStatus {
     /// Present if the cluster is a primary that a standby has replaced, or is about to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writes_stopped: Option<WritesStopped>,
-    /// The jobs that are running or unfinished. Imports and moves are listed from feature level 5 on.
+    /// The jobs that are running or unfinished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<RingJob>,
     /// The databases that refuse some commands. All others are open.
@@ -79,9 +76,6 @@ pub struct RingStatus {
     /// A warning about the ring's configuration, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    /// Set only by release 0.1.2, if the node has run transactions that fail there on a ring of several nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub join_warning: Option<String>,
     /// The number of buckets that keys are hashed into.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub buckets: Option<u32>,
@@ -219,11 +213,11 @@ pub struct QuorumStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RingState {
-    /// No quorum: too few members are up to read all keys.
+    /// Too few members are up to read all keys.
     NoQuorum,
     /// All keys can be read, but not all can be written.
     Readonly,
-    /// Healthy: all keys can be read and written.
+    /// All keys can be read and written.
     Healthy,
 }
 
@@ -276,10 +270,7 @@ pub struct MemberStatus {
     /// The member's release version, if it is up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The highest feature level that its release supports, if it is up.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub level: Option<u16>,
-    /// The state of its disk, if it answers and runs 0.1.3 or later.
+    /// The state of its disk, if it answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<MemberDisk>,
 }

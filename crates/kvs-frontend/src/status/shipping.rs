@@ -21,7 +21,7 @@ pub struct ContinuousBackup {
     /// The time up to which the logs are stored.
     #[schema(required)]
     pub until_ms: Option<u64>,
-    /// The time up to which plain records are stored. Below feature level 5, that is the time of the newest base.
+    /// The time up to which plain records are stored. Until they are in the log, that is the time of the newest base.
     #[schema(required)]
     pub records_ms: Option<u64>,
     /// The time of the newest base.
@@ -75,7 +75,7 @@ pub struct StandbyStatus {
     /// The primary's time that the data has reached. For plain records, see `records_ms`.
     #[schema(required)]
     pub time_ms: Option<u64>,
-    /// The time of the plain records. With a primary below feature level 5, that is the time of the last base.
+    /// The time of the plain records. If the log lacks them, that is the time of the last base.
     #[schema(required)]
     pub records_ms: Option<u64>,
     /// The time since `time_ms`, including the delay, or else since this node started. While the primary is idle, it counts from
@@ -98,7 +98,7 @@ pub struct StandbyStatus {
 pub enum StandbyPhase {
     /// It has no base yet, or has just started.
     Waiting,
-    /// It is loading a base, so reads are refused. Below feature level 5, they miss keys.
+    /// It is loading a base, so reads are refused.
     Loading,
     /// It is applying segments.
     Following,

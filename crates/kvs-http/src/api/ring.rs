@@ -110,11 +110,6 @@ async fn cancel(Store(kvs): Store) -> ApiResult<NoContent> {
     respond(node(&kvs)?.cancel().await)
 }
 
-/// Raises the feature level.
-async fn upgrade(Store(kvs): Store) -> ApiResult<NoContent> {
-    respond(node(&kvs)?.upgrade().await)
-}
-
 /// The result of resetting the ring's time.
 #[derive(Serialize, ToSchema)]
 struct ClockReset {
@@ -194,7 +189,6 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::get("/v1/ring/scrub", "get_scrub", "Returns the progress of each member's scrub, and names the data that it can't read", scrub_status)
             .needs(Needs::Admin),
         Route::post("/v1/ring/accept-loss", "accept_loss", "Deletes the damaged keys and records of this node, which must have no replicas", accept_loss),
-        Route::post("/v1/ring/upgrade", "upgrade_ring", "Raises the feature level after the last node was upgraded", upgrade),
         Route::get(
             "/v1/ring/plan",
             "plan_ring_change",

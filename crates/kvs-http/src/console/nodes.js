@@ -74,9 +74,9 @@ export const disks = ({ members }) => table(["Name", "Health", "#Last sync", "#L
 ]));
 
 export function placement({ members }) {
-  return table(["Name", "Address", "Role", "Zone", "#Level", "#Weight", "#Share", "#Hints", "#Round trip"], members.map((member) => {
+  return table(["Name", "Address", "Role", "Zone", "#Weight", "#Share", "#Hints", "#Round trip"], members.map((member) => {
     const samples = member.state !== "down" && latencies.get(member.id);
-    return [member.name, member.address ?? "", member.role ?? "", member.zone ?? UNKNOWN, String(member.level ?? UNKNOWN), String(member.weight ?? UNKNOWN),
+    return [member.name, member.address ?? "", member.role ?? "", member.zone ?? UNKNOWN, String(member.weight ?? UNKNOWN),
       percent(member.share), String(member.hints ?? 0), samples ? sparkline(samples, `${samples.at(-1).toFixed(2)} ms`) : UNKNOWN];
   }));
 }

@@ -56,7 +56,6 @@ function overview(ring, backups) {
     ["Load", `${Math.round(load).toLocaleString()} ops/s`],
     ["Quorum", `${quorum.n},${quorum.w},${quorum.r}`],
     ["Layout", `version ${ring.layout_version}, ${ring.buckets} buckets`],
-    ["Feature level", members.every((member) => member.level > ring.level) ? `${ring.level}; kvs ring upgrade raises it` : String(ring.level)],
     backups && ["Last backup", backupAge(backups)],
     ...shippingFacts(backups ?? {}),
   ]));

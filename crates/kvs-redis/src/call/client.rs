@@ -27,6 +27,8 @@ pub(crate) struct Client {
     pub(crate) reply: Reply,
     pub(crate) reply_mode: ReplyMode,
     pub(crate) authenticated: bool,
+    /// Whether `RING.PROTOCOL` has confirmed that the client has this node's protocol.
+    pub(crate) has_node_protocol: bool,
     /// Whether the client has connected to the port that is only a sentinel.
     pub(crate) is_sentinel_only: bool,
     /// The client's rights. Until it has authenticated, it has none.
@@ -78,6 +80,7 @@ impl Client {
             reply: Reply::default(),
             reply_mode: ReplyMode::On,
             authenticated: false,
+            has_node_protocol: false,
             is_sentinel_only: false,
             user: User::nobody(),
             users_version: None,

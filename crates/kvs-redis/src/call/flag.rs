@@ -89,6 +89,8 @@ pub(crate) enum Flag {
     NeverMoved,
     /// Is sent by typed clients, which fail over on `UNAVAILABLE` and not on `CLUSTERDOWN`.
     TypedClient,
+    /// Has arguments or replies in the node protocol, so its connection must have sent `RING.PROTOCOL`.
+    Encoded,
     /// Is a write that readers send too, such as a declaration. A standby runs it, and refuses it only if it changes something.
     TriedOnStandby,
     /// Only affects the rest of its connection.

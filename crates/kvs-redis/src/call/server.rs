@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kvs::cluster::Level;
 use kvs::entities::Executor;
 use kvs::env::Env;
 use kvs::internal::{MovePhase, PULL_JOB, for_job};
@@ -136,22 +135,18 @@ impl Server {
     pub(crate) fn database(&self, database: Database) -> &Executor {
         // Typed clients reach all databases through database 0, and pull no keys.
         let views =
-            if !database.is_zero() && self.pulls() { &self.pulling } else { &self.databases };
+            if !database.is_zero() && self.is_moving() { &self.pulling } else { &self.databases };
         views.get(usize::from(database.number())).unwrap_or(self.kvs.entities())
     }
 
     /// Returns the executor for the stored names of a Redis command's keys.
     pub(crate) fn stored_keys(&self) -> &Executor {
-        self.pulling.first().filter(|_| self.pulls()).unwrap_or(self.kvs.entities())
+        self.pulling.first().filter(|_| self.is_moving()).unwrap_or(self.kvs.entities())
     }
 
     /// Returns whether this node knows of an unfinished move of database 0.
     pub(crate) fn is_moving(&self) -> bool {
         self.settings.get().is_some_and(|it| it.phase != MovePhase::Idle)
-    }
-
-    fn pulls(&self) -> bool {
-        self.is_moving() && self.kvs.node().is_some_and(|node| node.has_level(Level::V5))
     }
 
     /// Returns this node's zone, if it has one.

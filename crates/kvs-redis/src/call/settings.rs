@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use kvs::cluster::{DatabaseState, Level, OwnerCallError, Unready};
+use kvs::cluster::{DatabaseState, OwnerCallError, Unready};
 use kvs::env::Background;
 use kvs::internal::key_events::{Subscription, Topic};
 use kvs::internal::states::{self, StoredSettings};
@@ -129,7 +129,6 @@ impl Server {
     pub(crate) async fn refresh_all(self: &Arc<Self>) -> bool {
         let others = REDIS_SETTINGS.refresh_peers(&self.kvs).collect::<Vec<_>>();
         let (own, others) = futures_util::future::join(self.refresh_settings(), others).await;
-        // A node of the previous release that hasn't heard of an upgrade yet replies with the defaults.
         let has_same_database = |stored: Vec<u8>| {
             RedisSettings::decode(Some(&Raw(stored)))
                 .is_ok_and(|it| it.database == self.database_0())
@@ -264,9 +263,7 @@ impl Server {
         {
             // If the read's last attempt ran out of time, its error doesn't name the upgrade.
             let cause = match self.kvs.node().and_then(|node| node.layout()) {
-                Some(layout) if layout.level() < Level::OLDEST_SERVED => {
-                    Unready::Upgrading.to_string()
-                }
+                Some(layout) if !layout.is_served() => Unready::Upgrading.to_string(),
                 _ => cause.to_string(),
             };
             let down = self.members_down().join(", ");

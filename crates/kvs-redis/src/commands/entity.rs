@@ -233,22 +233,22 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("ENTITY.EXEC", -3, "name command [ID id]",
             "Executes an encoded entity command from a typed client.",
-            &[Write, DenyOom, OnlyDatabase0, TypedClient, StoredNames, TriedOnStandby], &[key(1, &[RW, Access, Update])], run!(exec)).read_only_if(is_query).audit(audit_exec)
+            &[Write, DenyOom, OnlyDatabase0, TypedClient, Encoded, StoredNames, TriedOnStandby], &[key(1, &[RW, Access, Update])], run!(exec)).read_only_if(is_query).audit(audit_exec)
             .needs(CHECKED_BY_HANDLER).categories(Categories::NONE).first_secret(find_users),
         Command::new("ENTITY.LOAD", -3, "name command [name command…]",
             "Writes whole entities from a typed client.",
-            &[Write, DenyOom, NoMulti, OnlyDatabase0, TypedClient, StoredNames], &[key(1, &[OW, Update]).range(-1, 2)], run!(load)).needs(CHECKED_BY_HANDLER)
+            &[Write, DenyOom, NoMulti, OnlyDatabase0, TypedClient, Encoded, StoredNames], &[key(1, &[OW, Update]).range(-1, 2)], run!(load)).needs(CHECKED_BY_HANDLER)
             .categories(Categories::NONE).audit(audit_load).first_secret(find_users),
         Command::new("ENTITY.READ", -3, "name query [name query…]",
             "Executes encoded entity queries from a typed client.",
-            &[ReadOnly, NoMulti, OnlyDatabase0, TypedClient, StoredNames], &[key(1, &[RO, Access]).range(-1, 2)], run!(read)).needs(CHECKED_BY_HANDLER)
+            &[ReadOnly, NoMulti, OnlyDatabase0, TypedClient, Encoded, StoredNames], &[key(1, &[RO, Access]).range(-1, 2)], run!(read)).needs(CHECKED_BY_HANDLER)
             .categories(Categories::NONE),
         Command::new("ENTITY.WAIT", -2, "milliseconds [ADD name|DROP name…]",
             "Blocks until a subscribed entity changes, for a typed client.",
-            &[ReadOnly, Blocking, NoMulti, OnlyDatabase0, TypedClient, StoredNames], &[], run!(wait)).needs(CHECKED_BY_HANDLER).categories(Categories::NONE),
+            &[ReadOnly, Blocking, NoMulti, OnlyDatabase0, TypedClient, Encoded, StoredNames], &[], run!(wait)).needs(CHECKED_BY_HANDLER).categories(Categories::NONE),
         Command::new("ENTITY.WRITE", -3, "name command [name command…]",
             "Executes encoded entity commands with idempotency keys from a typed client.",
-            &[Write, DenyOom, NoMulti, OnlyDatabase0, TypedClient, StoredNames], &[key(1, &[RW, Access, Update]).range(-1, 2)], run!(write)).needs(CHECKED_BY_HANDLER)
+            &[Write, DenyOom, NoMulti, OnlyDatabase0, TypedClient, Encoded, StoredNames], &[key(1, &[RW, Access, Update]).range(-1, 2)], run!(write)).needs(CHECKED_BY_HANDLER)
             .categories(Categories::NONE),
     ],
 };

@@ -4,8 +4,8 @@
 //! data, so it also needs the right to read.
 
 use kvs::entities::{Answer, Command, Entities as _, Names, Place};
-use kvs::internal::{KeyCommand, TimelineCommand};
-use kvs::{CallOptions, Consistency, Database, Files, Lifetime};
+use kvs::internal::TimelineCommand;
+use kvs::{CallOptions, Consistency, Database, Files};
 use kvs_frontend::access::users::{Denied, Right, User};
 use kvs_frontend::access::{self, check_key, idempotency_text, index_in, may_read};
 
@@ -13,8 +13,6 @@ use super::{chunks, entity_rules};
 use crate::call::Call;
 use crate::wire::{CommandResult, ErrorReply};
 
-/// The names whose TTL a client of an earlier release asks for, only to find out the feature level.
-const PROBED_NAMES: [&[u8]; 2] = [b"databases", b"import"];
 /// The name that a client addresses listings to.
 const LISTING_NAME: &[u8] = b"names";
 /// The types whose rows refer to data outside the entity, so that forged rows could reach it.
@@ -23,18 +21,14 @@ const REFERRING_TYPES: [&str; 2] = [Files::TYPE, kvs::board::TYPE];
 /// A right that a command needs to the index with this name.
 type IndexUse = (Database, String, Right);
 
-/// Returns whether the name in an `ENTITY.EXEC` request is only a placeholder, as in a listing or a feature level probe.
+/// Returns whether the name in an `ENTITY.EXEC` request is only a placeholder, as in a listing.
 pub(crate) fn has_placeholder_name(request: &[Vec<u8>]) -> bool {
     let [_, name, command, ..] = request else { return false };
-    let (key, decode) = (Database::split(name).1, || Command::from_bytes(command));
-    if key == LISTING_NAME {
-        return matches!(
-            decode(),
+    Database::split(name).1 == LISTING_NAME
+        && matches!(
+            Command::from_bytes(command),
             Ok(Command::Names { .. } | Command::Count { .. } | Command::Remnants { .. })
-        );
-    }
-    PROBED_NAMES.contains(&key)
-        && matches!(decode(), Ok(Command::Key(KeyCommand::Lifetime { kind: None })))
+        )
 }
 
 /// Checks that the user may send `command` to the entity `name`. Returns it with the user's own idempotency keys, and with the
@@ -215,18 +209,12 @@ pub(super) async fn run(
     command: Command,
     options: &CallOptions,
 ) -> Result<Answer, ErrorReply> {
-    let (user, (database, key)) = (&*call.user, Database::split(name));
-    match &command {
-        Command::Names { prefix, place, limit } if !access::sees_everything(user) => {
-            return Ok(Answer::value(names(call, database, &prefix.0, place, *limit).await?));
-        }
-        Command::Key(KeyCommand::Lifetime { kind: None })
-            if PROBED_NAMES.contains(&key) && !may_read(user, database, key) =>
-        {
-            // The probe only needs to succeed, and must not reveal the key.
-            return Ok(Answer::value(None::<Lifetime>));
-        }
-        _ => {}
+    let user = &*call.user;
+    if let Command::Names { prefix, place, limit } = &command
+        && !access::sees_everything(user)
+    {
+        let database = Database::of(name);
+        return Ok(Answer::value(names(call, database, &prefix.0, place, *limit).await?));
     }
     let command = authorize(call, name, command).await?;
     let answer =

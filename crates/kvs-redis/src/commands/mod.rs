@@ -43,7 +43,7 @@ mod unsupported;
 mod util;
 mod zset;
 
-pub(crate) use connection::credentials;
+pub(crate) use connection::{credentials, other_node_protocol};
 pub(crate) use pubsub::check_subscriber_mode;
 pub(crate) use put_back::{PopRequest, put_back};
 pub(crate) use ring::database as database_0;

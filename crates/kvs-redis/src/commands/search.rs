@@ -293,7 +293,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("SEARCH.DROP", 2, "index", "Drops an index and its documents.",
             &[Write, NoMulti, NeverMoved, TypedClient], &[], run!(drop)).needs(LOCATED),
         Command::new("SEARCH.EXEC", 3, "index request", "Executes an encoded search request from a typed client.",
-            &[Write, DenyOom, NoMulti, NeverMoved, TypedClient], &[], run!(exec)).read_only_if(is_query).needs(LOCATED),
+            &[Write, DenyOom, NoMulti, NeverMoved, TypedClient, Encoded], &[], run!(exec)).read_only_if(is_query).needs(LOCATED),
         Command::new("SEARCH.INFO", 2, "index", "Returns an index's document count and fields.",
             &[ReadOnly, NoMulti, NeverMoved, TypedClient], &[], run!(info)).needs(Needs::Database),
         Command::new("SEARCH.LIST", 1, "", "Returns the names of all indexes.",

@@ -140,6 +140,9 @@ fn check(
         is_read_only: client.user.is_read_only_password(),
     };
     sender.check(command, request)?;
+    if command.has(Flag::Encoded) && !client.has_node_protocol {
+        return Err(commands::other_node_protocol());
+    }
     if client.is_in_subscriber_mode() {
         commands::check_subscriber_mode(command, request)?;
     }

@@ -96,7 +96,8 @@ async fn five_thousand_blocked_clients_leave_the_budgets_to_others() {
 #[tokio::test]
 async fn entity_wait_reports_the_changed_names_of_its_connection() {
     let (server, listening) = listening(server(None)).await;
-    let (mut raw, mut writer) = (Raw::connect(&listening).await, Raw::connect(&listening).await);
+    let (mut raw, mut writer) =
+        (Raw::connect(&listening).await.with_node_protocol().await, Raw::connect(&listening).await);
     raw.assert_reply("ENTITY.WAIT 0 ADD a ADD b ADD c DROP c\r\n", "*0\r\n").await;
     writer.assert_reply("SET a 1\r\nSET c 1\r\n", "+OK\r\n+OK\r\n").await;
     raw.assert_reply("ENTITY.WAIT 60000\r\n", "*1\r\n$1\r\na\r\n").await;
@@ -119,7 +120,7 @@ async fn entity_wait_reports_the_changed_names_of_its_connection() {
 #[tokio::test]
 async fn subscriptions_share_one_memory_budget() {
     let (_, listening) = listening(server(None).memory(1_000)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let mut raw = Raw::connect(&listening).await.with_node_protocol().await;
     let names: String = (0..200).map(|n| format!(" ADD {n}")).collect();
     let reply = raw.replies_to(&format!("ENTITY.WAIT 0{names}\r\n")).await;
     assert!(reply.starts_with("-ERR too many subscribed names"), "{reply}");

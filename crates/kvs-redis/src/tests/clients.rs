@@ -130,7 +130,8 @@ async fn the_read_only_password_allows_only_reads() {
     let passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
     let mut server = server(None);
     server.users = passwords.into();
-    let (_listening, mut raw) = start_connected(server).await;
+    let (_listening, raw) = start_connected(server).await;
+    let mut raw = raw.with_node_protocol().await;
     raw.assert_reply("AUTH some\r\nFEED.LEN f\r\n", "+OK\r\n:0\r\n").await;
     let refused = "-NOPERM this password is read-only; nothing was changed\r\n";
     for request in ["SET k v", "FEED.ADD f v", "FLUSHALL", "RING.COMPACT", "ENTITY.EXEC f x"] {

@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 use kvs::CallOptions;
-use kvs::cluster::{Hashing, Level};
+use kvs::cluster::Hashing;
 
 use super::comparison::{Choices, Servers, as_in_redis};
 use super::large_keys::assert_replies;
@@ -167,24 +167,5 @@ async fn large_values_are_built_and_swapped_in() {
             .unwrap();
     }
     step.commit().await.unwrap();
-    ring.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn crossslot_names_the_upgrade_below_level_5() {
-    let ring = Ring::start_configured::<3>(|_, config| config.node.level = Level::V4).await;
-    let mut raw = Raw::connect(&ring.ports[0]).await;
-    for requests in [
-        "MSETNX a 1 b 1",
-        "BLMOVE a b LEFT LEFT 0",
-        "MULTI; SET a 1; SELECT 1; SET b 1; SELECT 0; EXEC",
-    ] {
-        let reply = raw.run(requests).await;
-        assert!(reply.contains("-CROSSSLOT") && reply.contains("kvs ring upgrade"), "{reply}");
-    }
-    let moves = ("SET a 1;MOVE a 1;EXISTS a;SELECT 1;GET a", "+OK :1 :0 +OK $1 1");
-    assert_replies(&mut raw, &[moves]).await;
-    ring.nodes[0].node().unwrap().upgrade().await.unwrap();
-    eventually(async || raw.run("SELECT 0; MSETNX a 1 b 1").await == "+OK\r\n:1\r\n").await;
     ring.stop().await;
 }

@@ -175,6 +175,7 @@ async fn bad_input_changes_nothing() {
         let before = to_json(query(&mut redis, read).await);
         unchanged.push((read, json!({ "": before })));
     }
+    let mut redis = with_node_protocol(redis).await;
     for (request, expected) in [
         ("BOARD.CORRECT xp ADD PERIODS all ENTRIES ann 1 eve 1", "has no entry in all"),
         ("BOARD.CORRECT xp ADD PERIODS all ENTRIES ann 1 bob 9223372036854775807", "overflow"),

@@ -159,6 +159,12 @@ async fn resp3(address: SocketAddr) -> MultiplexedConnection {
     client(&format!("redis://{address}/?protocol=resp3")).await.unwrap()
 }
 
+/// Lets a client library send the encoded requests of a Rust client.
+async fn with_node_protocol(mut redis: MultiplexedConnection) -> MultiplexedConnection {
+    query::<()>(&mut redis, &format!("RING.PROTOCOL {}", kvs::internal::PROTOCOL)).await;
+    redis
+}
+
 async fn typed_client(listening: &Listening) -> Kvs {
     Kvs::connect([listening.address().to_string()], None).await.unwrap()
 }
@@ -197,6 +203,13 @@ struct Raw(TcpStream);
 impl Raw {
     async fn connect(listening: &Listening) -> Self {
         Self::connect_to(listening.address()).await
+    }
+
+    /// Lets the connection send the encoded requests of a Rust client.
+    async fn with_node_protocol(mut self) -> Self {
+        self.assert_reply(format!("RING.PROTOCOL {}\r\n", kvs::internal::PROTOCOL), "+OK\r\n")
+            .await;
+        self
     }
 
     async fn connect_to(address: SocketAddr) -> Self {

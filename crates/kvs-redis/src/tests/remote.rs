@@ -72,8 +72,8 @@ async fn handles_of_any_type_work_over_the_port() {
     assert!(matches!(error, DbaError::Limit(_)), "{error}");
 }
 
-/// Starts a proxy that drops the connection in place of every fourth reply. Connecting and sending one request takes
-/// three replies.
+/// Starts a proxy that drops the connection in place of every fifth reply. Connecting and sending one request takes
+/// four replies.
 async fn flaky_proxy(to: std::net::SocketAddr, cuts: Arc<AtomicUsize>) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -89,7 +89,7 @@ async fn flaky_proxy(to: std::net::SocketAddr, cuts: Arc<AtomicUsize>) -> String
                 loop {
                     let length = from_server.read(&mut buffer).await?;
                     answers += 1;
-                    if length == 0 || answers % 4 == 0 {
+                    if length == 0 || answers % 5 == 0 {
                         cuts.fetch_add(1, Ordering::Relaxed);
                         return Ok::<(), io::Error>(());
                     }
@@ -167,11 +167,25 @@ async fn a_client_with_a_wrong_clock_can_write_to_a_busy_entity() {
 }
 
 #[tokio::test]
+async fn a_client_with_another_node_protocol_changes_nothing() {
+    let (_listening, mut raw) = start_connected(entity_server(Kvs::memory())).await;
+    let increment = r#"ENTITY.EXEC n "\x01\x04\x05\x02\x00""#;
+    for request in [increment, "RING.PROTOCOL 9", increment] {
+        let reply = raw.run(request).await;
+        assert!(reply.starts_with("-ERR this client doesn't have node protocol"), "{reply}");
+    }
+    let mut raw = raw.with_node_protocol().await;
+    assert_eq!(raw.run("EXISTS n").await, ":0\r\n");
+    raw.run(increment).await;
+    assert_eq!(raw.run("EXISTS n").await, ":1\r\n");
+}
+
+#[tokio::test]
 async fn encoded_commands_are_checked() {
     let kvs = Kvs::memory();
     let listening = start(entity_server(kvs.clone())).await;
     let url = format!("redis://{}", listening.address());
-    let mut redis = client(&url).await.unwrap();
+    let mut redis = with_node_protocol(client(&url).await.unwrap()).await;
     let mut ask = async |arguments: &[&[u8]]| -> RedisResult<Vec<u8>> {
         cmd("ENTITY.EXEC").arg(arguments).query_async(&mut redis).await
     };

@@ -58,7 +58,7 @@ async fn owners_refuse_the_keys_of_an_earlier_epoch() {
     let (listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
     let _other = start(entity_server(other)).await;
     wait_for_owners(&mut raw).await;
-    let mut redis = resp2(listening.address()).await;
+    let mut redis = with_node_protocol(resp2(listening.address()).await).await;
     let keys = "a b c d e f g h";
     fence(&kvs, &mut redis, 1, Checkpoints::Reset).await;
     assert!(
@@ -79,7 +79,7 @@ async fn owners_refuse_the_keys_of_an_earlier_epoch() {
 async fn an_import_without_checkpoints_fails_instead_of_reloading() {
     let kvs = Kvs::memory();
     let listening = start(entity_server(kvs.clone())).await;
-    let mut redis = resp2(listening.address()).await;
+    let mut redis = with_node_protocol(resp2(listening.address()).await).await;
     fence(&kvs, &mut redis, 1, Checkpoints::Delete).await;
     let words = vec![Bytes("INCR".into()), Bytes("key".into())];
     let writes = vec![Write { position: Some(1), database: kvs::Database::default(), words }];
@@ -97,7 +97,7 @@ async fn an_import_without_checkpoints_fails_instead_of_reloading() {
 async fn a_repeated_step_runs_once() {
     let kvs = Kvs::memory();
     let listening = start(entity_server(kvs.clone())).await;
-    let mut redis = resp2(listening.address()).await;
+    let mut redis = with_node_protocol(resp2(listening.address()).await).await;
     fence(&kvs, &mut redis, 1, Checkpoints::Reset).await;
     let mut builds = Vec::new();
     for id in ["first", "first", "second"] {
@@ -115,7 +115,7 @@ async fn a_repeated_step_runs_once() {
 async fn the_largest_string_is_loaded() {
     let kvs = Kvs::memory();
     let listening = start(entity_server(kvs.clone())).await;
-    let mut redis = resp2(listening.address()).await;
+    let mut redis = with_node_protocol(resp2(listening.address()).await).await;
     fence(&kvs, &mut redis, 1, Checkpoints::Reset).await;
     let length = VALUE_BYTES_MAX - 32;
     send(&mut redis, 1, put("key", length, 1).await).await;
@@ -129,7 +129,7 @@ async fn only_the_import_changes_the_redis_keys_of_its_databases() {
     let (listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
     let _other = start(entity_server(other)).await;
     wait_for_owners(&mut raw).await;
-    let mut redis = resp2(listening.address()).await;
+    let mut redis = with_node_protocol(resp2(listening.address()).await).await;
     // An import in epoch 1 fills databases 0 and 1.
     let state = vec![1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 2, 0, 0, 1, 1, 0, 0, 0];
     kvs.register([IMPORT_PREFIX, b"state"].concat()).set(&kvs::Raw(state)).await.unwrap();

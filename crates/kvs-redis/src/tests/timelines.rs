@@ -50,6 +50,7 @@ async fn a_reader_follows_pages_and_marks() {
     ] {
         assert_eq!(send(redis, request).await.unwrap(), expected, "{request}");
     }
+    let redis = &mut with_node_protocol(redis.clone()).await;
     for (request, expected) in [
         ("TIMELINE.FOLLOW home", "wrong number of arguments"),
         ("TIMELINE.FOLLOW a b", "wrong kind of value"),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kvs::collections::string::FloatError;
 use kvs::internal::without_database_prefixes;
-use kvs::{Database, DbaError, LeaderboardError, Outcome, RegisterError, TableError};
+use kvs::{DbaError, LeaderboardError, Outcome, RegisterError, TableError};
 use kvs_frontend::access::users::Denied;
 use kvs_frontend::access::users::refusals::Reason;
 use kvs_frontend::error::is_from_standby;
@@ -253,15 +253,7 @@ impl From<DbaError> for ErrorReply {
                 ))
             }
             DbaError::Standby => Self::with_cause("READONLY ", error).with_detail(Detail::Limit),
-            DbaError::Apart { name, other } if has_database(name) || has_database(other) => {
-                Self::new(
-                    "CROSSSLOT Keys of different databases can't be changed atomically; upgrade all nodes and run \
-                     `kvs ring upgrade`; nothing was changed",
-                )
-            }
-            DbaError::Apart { .. } => Self::new(format!(
-                "CROSSSLOT Keys in request don't hash to the same slot: {error}; you can also add /1 to the Redis URL to use database 1"
-            )),
+            DbaError::Apart { .. } => Self::with_cause("CROSSSLOT ", error),
             _ => {
                 let reply = Self::with_outcome(&error, error.outcome(), error.is_retryable());
                 reply.with_detail(match error {
@@ -346,18 +338,13 @@ pub(crate) fn type_name(kind: &str) -> &str {
     if kind == "register" { "string" } else { kind }
 }
 
-/// Returns whether an escaped stored name belongs to a database other than 0.
-fn has_database(name: &str) -> bool {
-    Database::all().skip(1).any(|it| name.starts_with(&it.qualify(b"").escape_ascii().to_string()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn error_replies_hide_the_prefix_of_a_database() {
-        let name = Database::new(9).unwrap().qualify(b"n").escape_ascii().to_string();
+        let name = kvs::Database::new(9).unwrap().qualify(b"n").escape_ascii().to_string();
         let reply = ErrorReply::from(DbaError::CommandReused { id: "7".to_owned(), name }).text;
         assert!(reply.contains(" on \"n\" "), "{reply}");
     }

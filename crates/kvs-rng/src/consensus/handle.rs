@@ -49,9 +49,8 @@ impl Consensus {
                 let update = Update::Change(&message.change);
                 Response::Propose(self.proposer.serve(update, &message).await)
             }
-            Body::Upgrade(message) => {
-                let update = Update::Upgrade(&message.change);
-                Response::Propose(self.proposer.serve(update, &message).await)
+            Body::Migration(message) => {
+                Response::Propose(self.proposer.serve(Update::Migration, &message).await)
             }
             Body::Shipping(message) => {
                 let update = Update::Shipping(&message.change);

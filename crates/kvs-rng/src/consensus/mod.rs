@@ -71,7 +71,7 @@ use self::runtime::SeamRuntime;
 use self::voter_reconciler::VoterReconciler;
 use self::wire::{Body, Proposed, Response};
 use crate::identity::NodeId;
-use crate::layout::{Change, Layout, Level, Shipping, StateChange};
+use crate::layout::{Change, Layout, Shipping, StateChange};
 
 pub(crate) use self::log::all as stored_entries;
 pub use config::ConsensusConfig;
@@ -200,15 +200,9 @@ impl Consensus {
         self.update(wire::Update::Change(change), deadline).await
     }
 
-    /// Raises the feature level to `level`, provided that the layout still has version `of`.
-    pub(crate) async fn upgrade(
-        &self,
-        of: u64,
-        level: Level,
-        deadline: Duration,
-    ) -> Result<Arc<Layout>, ProposeError> {
-        let upgrade = wire::Upgrade { of, level };
-        self.update(wire::Update::Upgrade(&upgrade), deadline).await
+    /// Raises the ring's format to the latest one.
+    pub(crate) async fn migrate(&self, deadline: Duration) -> Result<Arc<Layout>, ProposeError> {
+        self.update(wire::Update::Migration, deadline).await
     }
 
     /// Replaces the first state of log shipping with the second.

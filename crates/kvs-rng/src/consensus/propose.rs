@@ -277,7 +277,7 @@ impl Proposer {
                     Ok(next) => (next, false),
                     Err(error) => return refused(&layout, error),
                 },
-                Update::Upgrade(upgrade) => match layout.upgraded(upgrade.of, upgrade.level) {
+                Update::Migration => match layout.migrated() {
                     Ok(next) => (next, false),
                     Err(error) => return refused(&layout, error),
                 },

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::config::{LogId, SnapshotMeta, Types, Vote};
 use crate::identity::ClusterId;
-use crate::layout::{Change, Layout, Level, Shipping, StateChange};
+use crate::layout::{Change, Layout, Shipping, StateChange};
 
 /// A request, with the sender's cluster if it has one.
 #[derive(Debug, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub(crate) struct Request {
 pub(crate) enum Body {
     /// Log entries, or a heartbeat if there are none.
     Append(AppendEntriesRequest<Types>),
-    /// A candidate asks for a vote. The `VoteRequest` of `openraft` has an extra field, which older releases can't decode.
+    /// A candidate asks for a vote.
     Vote { vote: Vote, last_log_id: Option<LogId> },
     /// The full state, for a node that lags behind the start of the log.
     Snapshot(Box<SnapshotMessage>),
@@ -29,26 +29,19 @@ pub(crate) enum Body {
     Propose(ProposeMessage),
     /// Requests the newest layout.
     Layout,
-    /// A higher feature level to propose.
-    Upgrade(ProposeMessage<Upgrade>),
+    /// Proposes the latest format.
+    Migration(ProposeMessage<()>),
     /// A state of log shipping to propose: the expected one, and the next.
     Shipping(ProposeMessage<(Shipping, Shipping)>),
     /// The states of the databases to propose.
     States(ProposeMessage<StateChange>),
 }
 
-/// Raises the feature level, provided that the layout still has version `of`.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Upgrade {
-    pub(crate) of: u64,
-    pub(crate) level: Level,
-}
-
 /// A layout update that a node requests from the leader.
 #[derive(Clone, Copy)]
 pub(crate) enum Update<'a> {
     Change(&'a Change),
-    Upgrade(&'a Upgrade),
+    Migration,
     Shipping(&'a (Shipping, Shipping)),
     States(&'a StateChange),
 }
@@ -62,9 +55,7 @@ impl Update<'_> {
                 Body::Shipping(ProposeMessage::new(states, deadline, pass_on))
             }
             Self::States(change) => Body::States(ProposeMessage::new(change, deadline, pass_on)),
-            Self::Upgrade(upgrade) => {
-                Body::Upgrade(ProposeMessage::new(upgrade, deadline, pass_on))
-            }
+            Self::Migration => Body::Migration(ProposeMessage::new(&(), deadline, pass_on)),
         }
     }
 }
@@ -111,7 +102,7 @@ pub(crate) enum Response {
     Vote(VoteResponse<Types>),
     /// To [`Body::Snapshot`]: the highest vote the receiver knows.
     Snapshot(Vote),
-    /// To [`Body::Propose`], [`Body::Upgrade`], [`Body::Shipping`] and [`Body::States`].
+    /// To [`Body::Propose`], [`Body::Migration`], [`Body::Shipping`] and [`Body::States`].
     Propose(Proposed),
     /// To [`Body::Layout`].
     Layout(Option<Box<Layout>>),

@@ -38,9 +38,9 @@ pub const SUMS: u16 = 0x0208;
 pub const ROWS_BUT: u16 = 0x0209;
 /// Reads the keys of a bucket, without values.
 pub const KEYS: u16 = 0x020A;
-/// Reads the dirty keys of buckets. Sent only at feature level 5.
+/// Reads the dirty keys of buckets.
 pub(crate) const DIRTY: u16 = 0x020B;
-/// Reads all versions of many keys. Sent only at feature level 5.
+/// Reads all versions of many keys.
 pub(crate) const READ_MANY: u16 = 0x020C;
 
 /// The size limit of a message with several keys, in bytes.

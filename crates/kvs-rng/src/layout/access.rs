@@ -20,7 +20,7 @@ use kvs_core::limits::check_partition;
 use kvs_core::{Database, DbaError, Outcome};
 use serde::{Deserialize, Serialize};
 
-use super::{Layout, LayoutError, Level};
+use super::{Layout, LayoutError};
 
 /// The names in database 0 that belong to the servers: scripts and chunks, change logs, and the state of an import.
 const INTERNAL_PREFIXES: [&[u8]; 3] = [b"\xffkvs/", b"\0ledger/", IMPORT_PREFIX];
@@ -73,7 +73,7 @@ impl Loading {
     }
 }
 
-/// The states of a ring's databases. Below feature level 5, all are open.
+/// The states of a ring's databases.
 ///
 /// ```
 /// use kvs_core::Database;
@@ -222,7 +222,7 @@ impl Layout {
         let StateChange { expected, next, job } = change;
         let changes_loading = next.loading != expected.loading;
         let is_fenced = changes_loading && (job.is_none() || *job != self.job());
-        if *self.states != *expected || is_fenced || self.level < Level::V5 {
+        if *self.states != *expected || is_fenced {
             return Err(LayoutError::Outdated { of: self.version });
         }
         let version = self.version + 1;

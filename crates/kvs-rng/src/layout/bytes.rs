@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::rebalance::{Moving, Stage};
 use super::{
-    Collection, DatabaseStates, Layout, LayoutError, Level, Member, Quorum, Saver, Shipping, Table,
+    Collection, DatabaseStates, Format, Layout, LayoutError, Member, Quorum, Saver, Shipping, Table,
 };
 use crate::hash::{Bucket, Hashing};
 use crate::identity::{ClusterId, NodeId};
@@ -24,8 +24,8 @@ const HAS_MOVED: u32 = 1 << 16;
 const HAS_COLLECTED: u32 = 1 << 17;
 /// The flag for a layout that has blocked writes.
 const HAS_STOPPED: u32 = 1 << 18;
-/// The flag for a feature level above the base level.
-const HAS_LEVEL: u32 = 1 << 19;
+/// The flag for a format after the first.
+const HAS_FORMAT: u32 = 1 << 19;
 /// The flag for a ring that has shipped its logs, or has been a standby.
 const HAS_SHIPPING: u32 = 1 << 20;
 /// The flag for a ring with a database that isn't open.
@@ -48,7 +48,7 @@ pub(super) struct LayoutV1 {
     moves: Option<MovesV1>,
     collects: Option<CollectsV1>,
     stops: Option<StopsV1>,
-    level: Option<Level>,
+    format: Option<Format>,
     shipping: Option<Shipping>,
     states: Option<DatabaseStates>,
 }
@@ -90,7 +90,7 @@ impl Serialize for LayoutV1 {
             (self.moves.is_some(), HAS_MOVED),
             (self.collects.is_some(), HAS_COLLECTED),
             (self.stops.is_some(), HAS_STOPPED),
-            (self.level.is_some(), HAS_LEVEL),
+            (self.format.is_some(), HAS_FORMAT),
             (self.shipping.is_some(), HAS_SHIPPING),
             (self.states.is_some(), HAS_STATES),
         ];
@@ -115,8 +115,8 @@ impl Serialize for LayoutV1 {
         if let Some(stops) = &self.stops {
             fields.serialize_element(stops)?;
         }
-        if let Some(level) = &self.level {
-            fields.serialize_element(level)?;
+        if let Some(format) = &self.format {
+            fields.serialize_element(format)?;
         }
         if let Some(shipping) = &self.shipping {
             fields.serialize_element(shipping)?;
@@ -161,14 +161,14 @@ impl<'de> Visitor<'de> for Fields {
         let collects = if has_collected { Some(next(&mut fields)?) } else { None };
         let has_stopped = virtual_nodes & HAS_STOPPED != 0;
         let stops = if has_stopped { Some(next(&mut fields)?) } else { None };
-        let has_level = virtual_nodes & HAS_LEVEL != 0;
-        let level = if has_level { Some(next(&mut fields)?) } else { None };
+        let has_format = virtual_nodes & HAS_FORMAT != 0;
+        let format = if has_format { Some(next(&mut fields)?) } else { None };
         let has_shipping = virtual_nodes & HAS_SHIPPING != 0;
         let shipping = if has_shipping { Some(next(&mut fields)?) } else { None };
         let has_states = virtual_nodes & HAS_STATES != 0;
         let states = if has_states { Some(next(&mut fields)?) } else { None };
         let virtual_nodes = virtual_nodes
-            & !(HAS_MOVED | HAS_COLLECTED | HAS_STOPPED | HAS_LEVEL | HAS_SHIPPING | HAS_STATES);
+            & !(HAS_MOVED | HAS_COLLECTED | HAS_STOPPED | HAS_FORMAT | HAS_SHIPPING | HAS_STATES);
         Ok(LayoutV1 {
             cluster,
             name,
@@ -181,7 +181,7 @@ impl<'de> Visitor<'de> for Fields {
             moves,
             collects,
             stops,
-            level,
+            format,
             shipping,
             states,
         })
@@ -247,7 +247,7 @@ impl From<Layout> for LayoutV1 {
             moves,
             collects,
             stops,
-            level: (layout.level > Level::BASE).then_some(layout.level),
+            format: (layout.format > Format::FIRST).then_some(layout.format),
             shipping: Some(Arc::unwrap_or_clone(layout.shipping))
                 .filter(|it| *it != Shipping::default()),
             states: Some(Arc::unwrap_or_clone(layout.states))
@@ -272,7 +272,7 @@ impl TryFrom<LayoutV1> for Layout {
             moves,
             collects,
             stops,
-            level,
+            format,
             shipping,
             states,
         } = bytes;
@@ -280,8 +280,8 @@ impl TryFrom<LayoutV1> for Layout {
         if !members.is_sorted_by(|a, b| a.id < b.id) {
             return Err(refused("the members are out of order"));
         }
-        if level == Some(Level::BASE) {
-            return Err(refused("the base level must not be stored explicitly"));
+        if format == Some(Format::FIRST) {
+            return Err(refused("the first format must not be stored explicitly"));
         }
         let members = members.into_iter().map(|member| (member.id, member)).collect();
         let buckets = hashing.buckets() as usize;
@@ -321,7 +321,7 @@ impl TryFrom<LayoutV1> for Layout {
             collection,
             stopped,
             saver,
-            level: level.unwrap_or(Level::BASE),
+            format: format.unwrap_or(Format::FIRST),
             shipping: Arc::new(shipping.unwrap_or_default()),
             states: Arc::new(states.unwrap_or_default()),
         };

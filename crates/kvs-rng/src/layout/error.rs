@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use thiserror::Error;
 
 use super::quorum::QuorumError;
-use super::{Level, MEMBERS_MAX, NAME_LEN_MAX, VIRTUAL_NODES_MAX};
+use super::{Format, MEMBERS_MAX, NAME_LEN_MAX, VIRTUAL_NODES_MAX};
 use crate::hash::{Bucket, HashingError};
 use crate::identity::NodeId;
 
@@ -174,14 +174,14 @@ pub enum LayoutError {
         virtual_nodes: u32,
     },
 
-    /// This release doesn't support the feature level.
+    /// This release doesn't know the ring's format.
     #[error(
-        "the ring is at feature level {level}, and this release only supports levels up to {}: run a newer release",
-        Level::LATEST
+        "the ring has format {format}, and this release only reads formats up to {}: run a newer release",
+        Format::LATEST
     )]
-    Level {
-        /// The level of the ring.
-        level: Level,
+    Format {
+        /// The format of the ring.
+        format: Format,
     },
 
     /// The hashing settings are invalid.

@@ -31,8 +31,8 @@ mod change;
 mod error;
 pub mod figures;
 mod forecast;
+mod format;
 mod gc;
-mod level;
 mod member;
 mod placement;
 mod plan;
@@ -61,9 +61,9 @@ pub use access::{DatabaseState, DatabaseStates, Loading};
 pub use change::Change;
 pub use error::LayoutError;
 pub use forecast::{Forecast, Prospect};
+pub use format::Format;
+pub(crate) use format::UPGRADING;
 pub use gc::Collection;
-pub use level::Level;
-pub(crate) use level::UPGRADING;
 pub use member::{Member, NAME_LEN_MAX, WEIGHT_DEFAULT, WEIGHT_MAX};
 pub use placement::Table;
 pub use quorum::{Quorum, QuorumError, REPLICAS_MAX};
@@ -105,7 +105,7 @@ pub struct Layout {
     /// The version in which writes were last blocked or the state of log shipping changed, or 0.
     stopped: u64,
     saver: Option<Arc<Saver>>,
-    level: Level,
+    format: Format,
     shipping: Arc<Shipping>,
     states: Arc<DatabaseStates>,
 }
@@ -120,7 +120,7 @@ pub struct Share {
 }
 
 impl Layout {
-    /// Creates a new cluster's first layout: version 1, with one member, at the latest [`Level`].
+    /// Creates a new cluster's first layout: version 1, with one member, with the latest [`Format`].
     ///
     /// `hashing` and `virtual_nodes` (1 to 1024) can never be changed. Weak quorums are accepted; use [`Quorum::check`]
     /// to reject them.
@@ -151,7 +151,7 @@ impl Layout {
             collection: None,
             stopped: 0,
             saver: None,
-            level: Level::LATEST,
+            format: Format::LATEST,
             shipping: Arc::default(),
             states: Arc::default(),
         };
@@ -253,8 +253,8 @@ impl Layout {
         if self.name.is_empty() || self.name.len() > NAME_LEN_MAX {
             return Err(LayoutError::ClusterName);
         }
-        if !(Level::BASE..=Level::LATEST).contains(&self.level) {
-            return Err(LayoutError::Level { level: self.level });
+        if !(Format::FIRST..=Format::LATEST).contains(&self.format) {
+            return Err(LayoutError::Format { format: self.format });
         }
         let virtual_nodes = self.virtual_nodes;
         if !(1..=VIRTUAL_NODES_MAX).contains(&virtual_nodes) {

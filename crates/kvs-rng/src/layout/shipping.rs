@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Layout, LayoutError, Level};
+use super::{Layout, LayoutError};
 
 /// The state of log shipping.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,9 +36,9 @@ impl Layout {
         self.is_standby() && self.shipping.is_on
     }
 
-    /// Returns the chain if the ring ships its records too, which needs feature level 5.
+    /// Returns the chain to which the ring ships its records, if it ships.
     pub fn record_chain(&self) -> Option<u64> {
-        (self.shipping.is_on && self.level >= Level::V5).then_some(self.shipping.chain)
+        self.shipping.is_on.then_some(self.shipping.chain)
     }
 
     /// Returns the next layout version, in which `next` replaces the state `expected`.
@@ -47,7 +47,7 @@ impl Layout {
         expected: &Shipping,
         next: &Shipping,
     ) -> Result<Self, LayoutError> {
-        if *self.shipping != *expected || self.level < Level::V4 {
+        if *self.shipping != *expected {
             return Err(LayoutError::Outdated { of: self.version });
         }
         // Replicas refuse the record requests of nodes that don't know the new state.

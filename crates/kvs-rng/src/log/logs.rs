@@ -145,18 +145,6 @@ impl Logs {
         self.driver.peers.is_up(node)
     }
 
-    /// Returns `None`.
-    #[deprecated(note = "a join no longer breaks transactions")]
-    #[doc(hidden)]
-    pub fn join_warning(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// Does nothing.
-    #[deprecated(note = "a join no longer breaks transactions")]
-    #[doc(hidden)]
-    pub fn clear_join_warning(&self) {}
-
     /// Returns this node's entity store.
     pub fn entities(&self) -> Arc<dyn EntityStore> {
         Arc::new(self.entities.clone())

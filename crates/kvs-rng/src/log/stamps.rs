@@ -8,9 +8,8 @@
 //! Only a confirmed time may date a write. A node that has just started refuses writes until it has one.
 //!
 //! A stamp far ahead of a node's time is either from before a reset, and must be ignored, or from after a jump of the ring's time
-//! that the node hasn't noticed yet. An entry doesn't say which, but a [`Header`] does. From feature level 5 on, no entry travels
-//! without one: it is in front of each batch of log messages, and in each write of the logs to disk. At level 4, only forwarded
-//! commands and the messages of log shipping have it, and a replica goes by its system clock.
+//! that the node hasn't noticed yet. An entry doesn't say which, but a [`Header`] does. No entry travels
+//! without one: it is in front of each batch of log messages, and in each write of the logs to disk.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -20,7 +19,7 @@ use kvs_core::env::{Clock, SteadyClock, TimeFloor};
 use kvs_core::internal::simulated::Safeguard;
 use kvs_core::{Order, Result};
 
-use crate::layout::{Layout, Level};
+use crate::layout::Layout;
 use crate::log::disk::format;
 use crate::log::{Logs, error};
 
@@ -62,8 +61,6 @@ pub(crate) struct Stamps {
     ring_time: OnceLock<Arc<SteadyClock>>,
     jump: OnceLock<Jump>,
     is_on: AtomicBool,
-    /// Whether log messages and disk writes have a header too.
-    covers_logs: AtomicBool,
     /// The latest stamp that this node has issued or seen.
     latest_ms: AtomicU64,
 }
@@ -71,8 +68,8 @@ pub(crate) struct Stamps {
 impl Stamps {
     /// Creates a source that is off until it [follows](Self::follow) a layout.
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        let (ring_time, jump, is_on, covers_logs, latest_ms) = Default::default();
-        Self { clock, ring_time, jump, is_on, covers_logs, latest_ms }
+        let (ring_time, jump, is_on, latest_ms) = Default::default();
+        Self { clock, ring_time, jump, is_on, latest_ms }
     }
 
     /// Returns a source for a ring without a backup.
@@ -88,9 +85,7 @@ impl Stamps {
 
     /// Switches stamps on or off, as `layout` requires.
     pub(crate) fn follow(&self, layout: &Layout) {
-        let is_on = layout.shipping().is_on;
-        self.covers_logs.store(is_on && layout.level() >= Level::V5, SeqCst);
-        self.is_on.store(is_on, SeqCst);
+        self.is_on.store(layout.shipping().is_on, SeqCst);
     }
 
     /// Fails if a write needs a stamp, and the node's time may be wrong. Call it before a write is accepted.
@@ -165,12 +160,12 @@ impl Stamps {
 
     /// Like [`attach`](Self::attach), for a batch of log messages.
     pub(crate) fn attach_to_log(&self, messages: Vec<u8>) -> Vec<u8> {
-        if self.covers_logs.load(SeqCst) { self.attach(messages) } else { messages }
+        if self.is_on() { self.attach(messages) } else { messages }
     }
 
     /// Returns the header for a write of the logs to disk. There is none before the stored ones [are read](Logs::share_ring_time).
     pub(crate) fn header_to_store(&self) -> Option<Header> {
-        (self.covers_logs.load(SeqCst) && self.ring_time.get().is_some()).then(|| self.header())
+        (self.is_on() && self.ring_time.get().is_some()).then(|| self.header())
     }
 
     /// Observes the header of a message if it has one, and returns the rest.

@@ -5,11 +5,10 @@ use kvs_macros::boxed;
 use tokio::time::timeout;
 
 use super::{CHANGE_TIMEOUT, ENTER_MAX, Node};
-use crate::layout::{DatabaseStates, Layout, Level, Loading, StateChange};
+use crate::layout::{DatabaseStates, Layout, Loading, StateChange};
 
 impl Node {
-    /// Replaces the states that `seen` has with `next`, and waits until the live members enforce them. Does nothing below
-    /// feature level 5.
+    /// Replaces the states that `seen` has with `next`, and waits until the live members enforce them.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
@@ -29,9 +28,6 @@ impl Node {
     /// The states have changed since `seen`, there is no consensus, or a member is late. Retry with the current layout.
     #[boxed]
     pub async fn set_states(&self, seen: &Layout, next: DatabaseStates) -> Result<()> {
-        if seen.level() < Level::V5 {
-            return Ok(());
-        }
         let is_late = |name: String| failed(format!("{name} has not applied the state in time"));
         if *seen.states() == next {
             // An earlier attempt may have failed while it waited.

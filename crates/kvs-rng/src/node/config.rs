@@ -14,7 +14,7 @@ use super::gc::CollectionPace;
 use crate::consensus::{self, ConsensusConfig};
 use crate::coordinator::TRANSFER_RATE;
 use crate::hash::Hashing;
-use crate::layout::{Level, Quorum, VIRTUAL_NODES_DEFAULT, WEIGHT_DEFAULT};
+use crate::layout::{Quorum, VIRTUAL_NODES_DEFAULT, WEIGHT_DEFAULT};
 use crate::log::RETAINED_BYTES_MAX;
 use crate::log::core::Limits;
 use crate::membership::{GossipKey, Timing};
@@ -71,9 +71,6 @@ pub struct NodeConfig {
     pub hashing: Option<Hashing>,
     /// The number of virtual nodes per member. *Bootstrap*, default 128.
     pub virtual_nodes: Option<u32>,
-    /// The feature level of a ring that this node bootstraps; ignored otherwise. Default [`Level::LATEST`]. A level
-    /// below [`Level::OLDEST_SERVED`] is raised to that one, with a warning.
-    pub level: Level,
     /// The node's zone. Replicas are spread across zones. Default none.
     pub zone: String,
     /// The node's share of the data, relative to the other nodes' weights. Default 100.
@@ -146,7 +143,6 @@ impl NodeConfig {
             allow_weak_quorum: false,
             hashing: None,
             virtual_nodes: None,
-            level: Level::LATEST,
             zone: String::new(),
             weight: WEIGHT_DEFAULT,
             resolver: Arc::new(LastWriteWins),

@@ -32,11 +32,10 @@ pub enum NodeError {
     /// A member is running a release before the previous one. No stored data changed, so the node can be started with its
     /// old release again. Not retryable while that member runs.
     #[error(
-        "{member} runs a release before 0.1.1, which can't form a ring with this one; no data was changed. Either stop \
-         all nodes, and then start them with this release; or first upgrade one node at a time to 0.1.1, and run `kvs \
-         ring upgrade`"
+        "{member} runs a release with another node protocol, which can't form a ring with this one; no data was changed. \
+         Stop all nodes, and then start them with this release, or move to a standby with `kvs dump switch`"
     )]
-    SkipsRelease {
+    OtherProtocol {
         /// The member's name.
         member: String,
     },

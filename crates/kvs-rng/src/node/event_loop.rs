@@ -6,19 +6,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::Store;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::layouts::LayoutManager;
 use super::peer_incarnations::PeerIncarnations;
-use super::release_check;
 use super::ring_clock::RingClock;
 use crate::bucket_store::BucketStores;
 use crate::identity::NodeId;
-use crate::layout::Level;
 use crate::membership::{Advert, Membership};
 use crate::peers::Layouts;
-use crate::transport::Transport;
 
 /// The polling interval.
 const PERIOD: Duration = Duration::from_millis(200);
@@ -26,12 +22,11 @@ const PERIOD: Duration = Duration::from_millis(200);
 /// Runs until the node stops.
 pub(super) async fn run(
     node: NodeId,
-    transport: Transport,
     membership: Arc<Membership>,
     layouts: Arc<LayoutManager>,
     bucket_stores: BucketStores,
     incarnations: Arc<PeerIncarnations>,
-    (clock, store): (Arc<RingClock>, Store),
+    clock: Arc<RingClock>,
 ) {
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -45,12 +40,8 @@ pub(super) async fn run(
         }
         let Some(layout) = layouts.current() else { continue };
         clock.note_members(layout.members().len());
-        if layout.level() >= Level::V5 {
-            store.allow_blob_files();
-        }
         if advertised != Some(layout.version()) {
             advertised = Some(layout.version());
-            transport.set_protocol_min(release_check::protocol_min(&layout));
             let advert =
                 Advert { layout_version: layout.version(), layout_digest: layout.digest() };
             membership.advertise(advert);
@@ -59,7 +50,7 @@ pub(super) async fn run(
             }
             let others = layout.members().values().filter(|member| member.id != node);
             membership.add_seeds(others.map(|member| member.address).collect());
-            tracing::info!(%node, version = layout.version(), members = layout.members().len(), level = %layout.level(), "applied a new layout");
+            tracing::info!(%node, version = layout.version(), members = layout.members().len(), "applied a new layout");
             if let Some(warning) =
                 layout.warning().map(str::to_owned).or_else(|| layout.zone_warning())
             {

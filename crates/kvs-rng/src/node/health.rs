@@ -125,7 +125,7 @@ pub enum Unready {
         /// The number of all buckets.
         buckets: usize,
     },
-    /// The ring's feature level is below [`Level::OLDEST_SERVED`](crate::layout::Level::OLDEST_SERVED).
+    /// The ring still has the [`Format`](crate::layout::Format) of an earlier release.
     #[error("{UPGRADING}")]
     Upgrading,
     /// A read, write or sync has not returned for several seconds.
@@ -224,7 +224,7 @@ impl Health {
             // A stale directory or a former member never recovers, so report only the cause.
             self.check_member()
                 .and_then(|()| self.check_directory())
-                .and_then(|()| self.check_level())
+                .and_then(|()| self.check_format())
                 .and_then(|()| self.disk.damage().map(Unready::DiskDamaged).map_or(Ok(()), Err))
                 .and_then(|()| self.check_data()),
             if members.is_empty() || !self.logs.take_part() || self.check_data().is_ok() {
@@ -251,7 +251,7 @@ impl Health {
         self.check_member()?;
         self.check_majority(true).await?;
         self.check_directory()?;
-        self.check_level()?;
+        self.check_format()?;
         self.check_split_cluster()?;
         if let Some(reason) = self.consensus.status().stopped {
             return Err(Unready::Consensus(reason));
@@ -309,7 +309,7 @@ impl Health {
         if coordinator.layout().is_some_and(has_left) { Err(Unready::Left) } else { Ok(()) }
     }
 
-    fn check_level(&self) -> Result<(), Unready> {
+    fn check_format(&self) -> Result<(), Unready> {
         let is_served = self.ring.coordinator().layout().is_none_or(|layout| layout.is_served());
         if is_served { Ok(()) } else { Err(Unready::Upgrading) }
     }

@@ -4,7 +4,7 @@
 //! have finished, and any leftover data of buckets that return to this node is deleted.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::bucket_store::{BucketStore, BucketStoreError, BucketStores};
 use crate::consensus::Consensus;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level};
+use crate::layout::Layout;
 use crate::peers::Layouts;
 use crate::replica::Replica;
 use crate::watch_cell::WatchCell;
@@ -46,8 +46,8 @@ pub(super) struct LayoutManager {
     entered: RwLock<Option<Arc<Layout>>>,
     /// The version of `entered`.
     version: WatchCell<Option<u64>>,
-    /// Its feature level, which commands read without a lock. Zero without a layout.
-    level: AtomicU16,
+    /// Whether it has the latest format. Commands read this without a lock.
+    is_served: AtomicBool,
     /// One bit for each of its databases that isn't open.
     restricted: AtomicU16,
     replica: Replica,
@@ -71,7 +71,7 @@ impl LayoutManager {
             consensus,
             newest,
             version: WatchCell::new(entered.as_ref().map(|layout| layout.version())),
-            level: AtomicU16::new(entered.as_ref().map_or(0, |layout| layout.level().number())),
+            is_served: AtomicBool::new(entered.as_ref().is_some_and(|layout| layout.is_served())),
             restricted: AtomicU16::new(entered.as_ref().map_or(0, |it| it.states().restricted())),
             entered: RwLock::new(entered),
             replica,
@@ -142,7 +142,7 @@ impl LayoutManager {
         }
         {
             let mut entered = self.entered.write();
-            self.level.store(newest.level().number(), Ordering::Release);
+            self.is_served.store(newest.is_served(), Ordering::Release);
             self.restricted.store(newest.states().restricted(), Ordering::Release);
             *entered = Some(newest.clone());
         }
@@ -328,8 +328,8 @@ impl Layouts for LayoutManager {
         self.entered.read().clone()
     }
 
-    fn has_level(&self, level: Level) -> bool {
-        self.level.load(Ordering::Acquire) >= level.number()
+    fn is_served(&self) -> bool {
+        self.is_served.load(Ordering::Acquire)
     }
 
     fn is_open(&self, database: Database) -> bool {

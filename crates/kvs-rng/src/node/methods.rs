@@ -33,7 +33,7 @@ pub(super) const WHOLE: u16 = 6;
 /// finished.
 pub(super) const STOPPED: u16 = 7;
 
-/// Asks for the node's release and the highest feature level that it supports.
+/// Asks for the node's release.
 pub(super) const RELEASE: u16 = 8;
 
 /// Reads the node's system clock.

@@ -55,6 +55,7 @@ mod joint_timer;
 mod layouts;
 mod link;
 mod methods;
+mod migration;
 mod offline;
 mod open_ports;
 mod own_incarnations;
@@ -63,7 +64,7 @@ mod read_only;
 mod rebalance_progress;
 mod rebalancer;
 mod relay;
-mod release_check;
+mod releases;
 mod removal;
 mod restore;
 mod ring_clock;
@@ -76,7 +77,6 @@ mod stale_directory;
 mod start;
 mod status;
 mod transactions;
-mod upgrade;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -91,7 +91,7 @@ use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, Denial, ProposeError};
 use crate::coordinator::Ring;
 use crate::identity::NodeId;
-use crate::layout::{Change, Forecast, Layout, Level, Member, Quorum};
+use crate::layout::{Change, Forecast, Format, Layout, Member, Quorum};
 use crate::log::{Logs, Owners};
 use crate::membership::Membership;
 use crate::replica::Replica;
@@ -110,7 +110,6 @@ pub use open_ports::Exposed;
 pub use safe_stop::StopBlocker;
 pub use status::{MemberStatus, RingState, Status};
 pub use transactions::{OverdueTransaction, TransactionReport};
-pub use upgrade::Release;
 
 /// The timeout for a layout change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -144,8 +143,8 @@ pub struct Node {
     clocks: clock_monitor::ClockMonitor,
     keys: Arc<cluster_keys::KeysInUse>,
     version: String,
-    stored_level: Option<Level>,
-    releases: upgrade::KnownReleases,
+    stored_format: Option<Format>,
+    releases: releases::KnownReleases,
     _closing: start::CloseOnDrop,
     _background: Vec<Background>,
 }
@@ -154,7 +153,7 @@ impl Node {
     /// Starts a node that keeps all its state in `store`. Nothing else may write to that store.
     ///
     /// Returns once the node is a cluster member. That is immediate for an existing member or a new cluster. A joining
-    /// node waits without a timeout until it is admitted. A ring below [`Level::OLDEST_SERVED`] reports
+    /// node waits without a timeout until it is admitted. A ring that an earlier release has stored reports
     /// [`Unready::Upgrading`] until most of its nodes have started.
     ///
     /// # Errors
@@ -338,18 +337,18 @@ impl Node {
         timeout(ENTER_MAX, self.layouts.reach(version)).await.is_ok()
     }
 
-    /// Returns whether the ring may use the features of `level`.
+    /// Returns the format that the node found in its store when it started, or `None` if it was not a member yet.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
     /// # use kvs_rng::node::{Node, NodeConfig};
     /// # let config = NodeConfig::new("ada", "127.0.0.1:0".parse()?);
     /// let node = Node::start(&kvs_core::Store::memory(), config).await?;
-    /// assert!(node.has_level(kvs_rng::layout::Level::LATEST));
+    /// assert_eq!(node.stored_format(), None);
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
-    pub fn has_level(&self, level: Level) -> bool {
-        crate::peers::Layouts::has_level(&*self.layouts, level)
+    pub fn stored_format(&self) -> Option<Format> {
+        self.stored_format
     }
 
     /// Changes the ring's quorum. The ring keeps serving while it rebalances to the new replication factor;

@@ -26,7 +26,7 @@ use super::{Node, refused, restore};
 use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, ProposeError};
 use crate::identity::NodeId;
-use crate::layout::{Change, Layout, Level, Member, ReplicaSet, Saver};
+use crate::layout::{Change, Layout, Member, ReplicaSet, Saver};
 use crate::peers::Layouts;
 use crate::scheduling::SchedulingDelay;
 use crate::transport::{CallError, Channel, Fault};
@@ -66,12 +66,11 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if another backup has blocked writes, or the ring is a standby or a stopped primary at level 5;
+    /// [`ProposeError::Refused`] if another backup has blocked writes, or the ring is a standby or a stopped primary;
     /// [`ProposeError::NotNow`] if a member doesn't block writes or a transaction doesn't finish in time, in which case writes resume.
     #[boxed]
     pub async fn stop_writes(&self, id: u64, saver: &str) -> Result<(), ProposeError> {
-        if let Some(layout) = self.layout().filter(|it| it.is_standby() && it.level() >= Level::V5)
-        {
+        if let Some(layout) = self.layout().filter(|it| it.is_standby()) {
             let (ring, backup) = match layout.is_stopped_primary() {
                 true => ("a primary whose writes are stopped", "its continuous backup"),
                 false => ("a standby", "the primary's backup"),

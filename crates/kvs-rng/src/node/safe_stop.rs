@@ -62,7 +62,7 @@ pub enum StopBlocker {
     NoRedundancy,
     /// The ring was stored by an older release, and doesn't serve yet.
     #[error("the ring has not upgraded itself yet")]
-    Level,
+    Upgrading,
     /// A member's disk has stalled.
     #[error("the disk of {member} has stalled")]
     DiskStalled {
@@ -141,7 +141,7 @@ impl Node {
         let Some(layout) = self.layout() else { return vec![StopBlocker::NoRedundancy] };
         let of_ring = [
             (!survives_one_stop(&layout)).then_some(StopBlocker::NoRedundancy),
-            (!layout.is_served()).then_some(StopBlocker::Level),
+            (!layout.is_served()).then_some(StopBlocker::Upgrading),
             layout.progress().map(|_| StopBlocker::Rebalancing),
         ];
         let backlogs = Vec::from_iter(layout.members().values().map(|it| self.backlog_of(it)));

@@ -4,7 +4,6 @@ use async_trait::async_trait;
 
 use super::dispatcher::{Dispatcher, started};
 use super::methods::{self, faults};
-use super::upgrade::Release;
 use super::{freeze, gc_messages, read_only, relay, removal};
 use crate::layout::Arrivals;
 use crate::transport::{Fault, Peer, Service};
@@ -18,7 +17,7 @@ impl Service for Dispatcher {
             methods::ARRIVALS => methods::encode(&Arrivals::of(self).await?),
             methods::COLLECTION => gc_messages::serve(self, &body).await,
             methods::STOPPED => read_only::serve(self).await,
-            methods::RELEASE => methods::encode(&Release::current(&self.version)),
+            methods::RELEASE => methods::encode(&self.version),
             methods::CLOCK => methods::encode(&started(&self.clock)?.system_ms()),
             methods::TIME => super::clock_monitor::serve(started(&self.clock)?, &body),
             methods::RELAY => started(&self.relay)?.forward(from, body).await,

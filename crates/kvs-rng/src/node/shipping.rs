@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout};
 use super::read_only::writes_ended;
 use super::{CHANGE_TIMEOUT, ENTER_MAX, Node, refused};
 use crate::consensus::ProposeError;
-use crate::layout::{Level, Shipping};
+use crate::layout::Shipping;
 
 /// How long to wait for the other members to apply the change. Some may be down.
 const MEMBERS_MAX: Duration = Duration::from_secs(1);
@@ -18,18 +18,13 @@ impl Node {
     /// Replaces the state `expected` with `next`.
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if the ring has another state, or is below feature level 4.
+    /// [`ProposeError::Refused`] if the ring has another state.
     #[boxed]
     pub async fn set_shipping(
         &self,
         expected: Shipping,
         next: Shipping,
     ) -> Result<(), ProposeError> {
-        if !self.has_level(Level::V4) {
-            return Err(refused(
-                "log shipping needs feature level 4; upgrade all nodes, and run `kvs ring upgrade`",
-            ));
-        }
         let layout = self.consensus.set_shipping(&(expected, next), CHANGE_TIMEOUT).await?;
         let _ = timeout(ENTER_MAX, self.layouts.reach(layout.version())).await;
         self.await_members(Instant::now() + MEMBERS_MAX).await;

@@ -1,7 +1,7 @@
 //! Node startup.
 //!
 //! A node whose disk has lost writes first restores its own state (`disk/startup.rs`).
-//! A node whose ring was stored by an older release first checks that no member still runs it (`release_check.rs`).
+//! A node whose ring was stored by an older release first checks that no member still runs it (`migration.rs`).
 //!
 //! 1. **Identity.** The node reads its id, or generates one in an empty directory. It increments and syncs its
 //!    *incarnation*, which counts its starts (`identity.rs`).
@@ -14,7 +14,7 @@
 //!    its seeds (`join.rs`), or bootstraps a cluster (`bootstrap.rs`). A node without seeds then watches for a cluster that
 //!    it belonged to (`former_cluster.rs`).
 //! 6. **Announcement.** If the node's name or address has changed, it proposes that change to the layout.
-//! 7. **Upgrade.** The node raises the ring's feature level if that needs no operator (`upgrade.rs`).
+//! 7. **Migration.** The node raises the ring's format, if an older release has stored it (`migration.rs`).
 //! 8. **Clock.** The node compares its clock with those of other members (`clock_monitor.rs`).
 
 use std::collections::BTreeSet;
@@ -48,21 +48,21 @@ use super::routes::RouteFinder;
 use super::seeds::Seeds;
 use super::stale_directory::StaleDirectoryCheck;
 use super::{
-    Node, admission, bucket_cleanup, event_loop, freeze, idle_sync, join, open_ports, read_only,
-    release_check, upgrade,
+    Node, admission, bucket_cleanup, event_loop, freeze, idle_sync, join, migration, open_ports,
+    read_only, releases,
 };
 use crate::bucket_store::BucketStores;
 use crate::consensus::{self, Consensus, FoundError};
 use crate::coordinator::{Coordinator, Ring};
 use crate::hints::Hints;
 use crate::identity::ClusterId;
-use crate::layout::{Layout, Level, Member};
+use crate::layout::{Layout, Member};
 use crate::log::{self, Logs};
 use crate::membership::{self, Membership};
 use crate::peers::Layouts;
 use crate::replica::{Condition, Replica};
 use crate::scheduling::SchedulingDelay;
-use crate::transport::{self, PROTOCOL, PROTOCOL_MIN, Transport};
+use crate::transport::{self, PROTOCOL, Transport};
 use crate::version::{AHEAD_MAX, HybridClock, VersionVector};
 
 /// Closes the transport and the logs on drop. The request handlers hold the transport, so reference counting alone
@@ -89,7 +89,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     disk::startup::open(store).await?;
     let stored_layout = consensus::held_layout(store).await?;
     if let Some(layout) = &stored_layout {
-        release_check::check(&config, layout).await?;
+        migration::check_members(&config, layout).await?;
         if layout.members().len() == 1 {
             // With seeds, `bootstrap` is the usual configuration of a member, and confirms nothing.
             let is_intended = config.bootstrap && config.join.is_empty();
@@ -265,12 +265,11 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     };
     let events = event_loop::run(
         id,
-        transport.clone(),
         membership.clone(),
         layouts.clone(),
         bucket_stores.clone(),
         incarnations,
-        (ring_clock.clone(), store.clone()),
+        ring_clock.clone(),
     );
     let ring = Ring::new(coordinator.clone(), config.resolver.clone());
     background.extend([
@@ -355,9 +354,9 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     }
     let announcement = Announcement { consensus: consensus.clone(), layouts: layouts.clone(), me };
     background.extend(announcement.announce().await?);
-    if stored_layout.is_some() || !layout.is_served() {
-        upgrade::raise_level(id, &consensus, &layouts).await;
-        background.push(Background::run(upgrade::watch(id, consensus.clone(), layouts.clone())));
+    if !layout.is_served() {
+        migration::migrate(id, &consensus, &layouts).await;
+        background.push(Background::run(migration::retry(id, consensus.clone(), layouts.clone())));
     }
 
     let skewed = BTreeSet::new();
@@ -396,8 +395,8 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         clocks,
         keys,
         version,
-        stored_level: stored_layout.map(|layout| layout.level()),
-        releases: upgrade::KnownReleases::default(),
+        stored_format: stored_layout.map(|layout| layout.format()),
+        releases: releases::KnownReleases::default(),
         _closing: closing,
         _background: background,
     })
@@ -438,7 +437,7 @@ fn transport_config(config: &NodeConfig, identity: &Identity) -> transport::Conf
         config.cluster_name.as_str(),
         config.listen,
     );
-    transport.protocols = PROTOCOL_MIN..=PROTOCOL;
+    transport.protocols = PROTOCOL..=PROTOCOL;
     transport.advertise = config.advertise;
     transport.cluster = identity.cluster;
     transport.keep_alive = config.keep_alive;
@@ -476,10 +475,6 @@ async fn bootstrap(
     consensus: &Consensus,
     me: Member,
 ) -> Result<Arc<Layout>, NodeError> {
-    let level = config.level.max(Level::OLDEST_SERVED);
-    if level != config.level {
-        tracing::warn!(configured = %config.level, %level, "the configured feature level is too old, so the ring starts at a higher one");
-    }
     let layout = Layout::found(
         ClusterId::new(&config.env),
         &config.cluster_name,
@@ -487,8 +482,7 @@ async fn bootstrap(
         config.virtual_nodes(),
         config.quorum.unwrap_or_default(),
         me,
-    )?
-    .with_level(level);
+    )?;
     let founded = consensus.found(layout).await;
     // An earlier start may have bootstrapped the cluster before it crashed.
     let existing = consensus.layout().borrow().clone();

@@ -10,7 +10,7 @@ use kvs_macros::boxed;
 use super::Node;
 use crate::hash::Bucket;
 use crate::identity::{ClusterId, Incarnation, NodeId};
-use crate::layout::{Layout, Level, Member, Progress, Quorum, Saver, Share, Stage};
+use crate::layout::{Layout, Member, Progress, Quorum, Saver, Share, Stage};
 use crate::membership::State;
 use crate::replica::Condition;
 
@@ -30,8 +30,6 @@ pub struct Status {
     pub layout_version: u64,
     /// The layout's digest. Nodes with the same version and digest have the same layout.
     pub layout_digest: u64,
-    /// The feature level.
-    pub level: Level,
     /// The replication factor and the write and read quorums.
     pub quorum: Quorum,
     /// A warning about the ring's configuration, if any.
@@ -132,7 +130,6 @@ impl Node {
             cluster_name: layout.name().to_owned(),
             layout_version: layout.version(),
             layout_digest: layout.digest(),
-            level: layout.level(),
             quorum: layout.quorum(),
             warning: layout.warning(),
             zone_warning: layout.zone_warning(),

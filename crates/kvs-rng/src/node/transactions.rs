@@ -17,7 +17,7 @@ use super::link::PeerClient;
 use super::methods;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level, Member};
+use crate::layout::{Layout, Member};
 use crate::log::IntentReport;
 use crate::log::tails::{intersects_commits, is_majority, voters};
 use crate::transport::{Channel, Fault};
@@ -162,7 +162,7 @@ impl Node {
     /// ```
     #[boxed]
     pub async fn transactions(&self) -> TransactionReport {
-        let Some(layout) = self.layout().filter(|it| it.level() >= Level::V5) else {
+        let Some(layout) = self.layout() else {
             return TransactionReport::default();
         };
         let up = Vec::from_iter(layout.members().values().filter(|it| self.seems_up(it.id)));
@@ -183,9 +183,6 @@ impl Node {
     /// Waits until no member has an intent. `layout` blocks writes, so there are no new ones. Returns `false` at `until`.
     #[boxed]
     pub(super) async fn drain_intents(&self, layout: &Layout, until: Instant) -> bool {
-        if layout.level() < Level::V5 {
-            return true;
-        }
         loop {
             let left = until.saturating_duration_since(Instant::now());
             let members = layout.members().values().filter(|it| !layout.is_absent(it.id));

@@ -7,16 +7,13 @@ use std::time::Duration;
 
 use thiserror::Error;
 
+pub use kvs_core::internal::PROTOCOL;
+
 use super::admission::Door;
 use super::handshake::CLUSTER_NAME_MAX;
 use super::secure::Security;
 use crate::identity::{ClusterId, Incarnation, NodeId};
 use crate::scheduling::SchedulingDelay;
-
-/// The protocol version of this release.
-pub const PROTOCOL: u16 = 9;
-/// The protocol version of 0.1.1. A node refuses older peers.
-pub(crate) const PROTOCOL_MIN: u16 = 7;
 
 /// The configuration of a [`Transport`](super::Transport).
 #[derive(Clone, Debug)]

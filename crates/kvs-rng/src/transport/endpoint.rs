@@ -95,27 +95,20 @@ impl Node {
         self.change(|hello| hello.cluster = Some(cluster));
     }
 
-    pub(super) fn set_protocol_min(&self, version: u16) {
-        self.change(|hello| hello.protocol_min = version);
-    }
-
     fn change(&self, change: impl FnOnce(&mut Hello)) {
         change(&mut self.hello.write());
         self.changed.notify_waiters();
     }
 
     /// Waits until a connected peer becomes incompatible, and returns the reason. That happens if this node joins a
-    /// different cluster or stops accepting the peer's protocol version.
-    async fn incompatible(&self, theirs: Option<ClusterId>, protocol: u16) -> &'static str {
+    /// different cluster.
+    async fn incompatible(&self, theirs: Option<ClusterId>) -> &'static str {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
             let ours = self.hello(Channel::Control);
             if ours.cluster.zip(theirs).is_some_and(|(ours, theirs)| ours != theirs) {
                 return "this node belongs to another cluster";
-            }
-            if protocol < ours.protocol_min {
-                return "the peer needs a newer release";
             }
             changed.await;
         }
@@ -290,7 +283,7 @@ pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, ser
             let served = tokio::select! {
                 biased;
                 // The peer learns the reason when it reconnects.
-                why = node.incompatible(cluster, protocol) => Err(why.to_owned()),
+                why = node.incompatible(cluster) => Err(why.to_owned()),
                 () = revoked => Err("its cluster key was removed".to_owned()),
                 served = server.serve(peer, established, traffic.clone(), node.revoked(key)) => served,
             };

@@ -51,7 +51,6 @@ mod writer;
 
 pub use admission::Door;
 pub use client::{CALLS_IN_FLIGHT_MAX, UNSENT_BYTES_MAX};
-pub(crate) use config::PROTOCOL_MIN;
 pub use config::{Config, ConfigError, PROTOCOL};
 pub use counters::PeerCounters;
 pub(crate) use endpoint::{call_once, identify};

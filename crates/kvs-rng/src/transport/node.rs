@@ -165,11 +165,6 @@ impl Transport {
         self.node.set_cluster(cluster);
     }
 
-    /// Stops accepting protocol versions below `version`. Older peers are rejected with that reason.
-    pub fn set_protocol_min(&self, version: u16) {
-        self.node.set_protocol_min(version);
-    }
-
     /// Replaces the cluster keys, unless connections are secured otherwise. If the first key changes, outbound connections
     /// are replaced without failing a call. Inbound connections whose key is gone accept no more requests.
     pub(crate) fn set_cluster_keys(&self, keys: ClusterKeys) {

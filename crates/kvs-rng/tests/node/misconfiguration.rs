@@ -109,9 +109,9 @@ async fn speaks(protocols: RangeInclusive<u16>) -> Transport {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_release_before_the_previous_one() {
+async fn an_earlier_protocol() {
     let founder = founder(None).await;
-    let older = speaks(1..=6).await;
+    let older = speaks(7..=9).await;
     let refused = older.peer(founder.config.listen, Channel::Control, Duration::from_secs(60));
     let said = refused.await.unwrap_err().to_string();
     assert!(said.contains("needs a newer release"), "{said}");

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::archive::shipping::{Repository, Shipper};
-use kvs::cluster::Level;
 use kvs::{Kvs, ReserveGuard};
 use kvs_frontend::ServeError;
 use kvs_frontend::status::backups::{BackupState, BackupStatus, Backups};
@@ -52,11 +51,8 @@ pub(super) fn destination(
     ] {
         ServeError::ensure(is_valid, "continuous", problem)?;
     }
-    let writer = kvs.clone();
     let opened = location.repository_with(RepositoryOptions {
         keys: schedule.keys.clone(),
-        // A node of release 0.1.2 would take an encrypted segment for a damaged one.
-        may_encrypt: Arc::new(move || writer.node().is_some_and(|node| node.has_level(Level::V5))),
         ..node_options(kvs, &s3, schedule.staging_dir.clone())
     });
     opened.map(Some).map_err(|failure| ServeError::BackupDestination(Box::new(failure)))

@@ -51,6 +51,7 @@ fn no_reply_takes_a_node_far_past_its_budget() {
     assert!(error.to_string().contains("the transaction's replies exceed"), "{error}");
     assert_peak("a transaction");
 
+    send(connection, cmd("RING.PROTOCOL").arg(kvs::internal::PROTOCOL)).unwrap();
     // A batch that may write, with 127 reads of the string.
     let batch = [&[1, 14, 0, 127][..], &[1, b's', 3, 1, 4, 0].repeat(127)].concat();
     send(connection, cmd("ENTITY.EXEC").arg("s").arg(batch)).unwrap();

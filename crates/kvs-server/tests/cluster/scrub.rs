@@ -62,7 +62,7 @@ fn a_damaged_blob_file_is_found_and_repaired() {
     let large = || records().take(20).map(|(key, value)| (key, value.repeat(20)));
     let mut cluster = Cluster::start(3, UNSCHEDULED);
     let mut client = cluster[1].client();
-    // A node turns blob files on shortly after it has learned the ring's level.
+    // A node turns blob files on shortly after its start.
     until_true("no blob file is written", || {
         large().for_each(|(key, value)| client.retry(cmd("RING.PUT").arg(key).arg(value)));
         cluster[1].run(&["compact"]);

@@ -84,11 +84,6 @@ fn a_standby_follows_across_a_crash_and_takes_over() {
     standby.wait_for_http("/readyz", "200 OK");
     standby.wait_for_http("/servez", "200 OK");
     assert!(metric(&standby, "kvs_standby") > 0.0);
-    for (node, is_primary) in [(&primary, true), (&standby, false)] {
-        let upgraded = node.output(&["ring", "upgrade"]);
-        let notes = String::from_utf8_lossy(&upgraded.stderr);
-        assert_eq!(notes.contains("if a standby follows"), is_primary, "{notes}");
-    }
 
     standby.kill();
     buy(&primary, "b");

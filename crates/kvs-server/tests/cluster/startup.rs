@@ -47,7 +47,6 @@ fn status_warns_of_fewer_members_than_replicas() {
     cluster.wait_for_all();
     let status = || String::from_utf8(cluster[0].output(&["ring", "status"]).stdout).unwrap();
     assert!(!status().contains(warning), "{}", status());
-    until(status, || (status().matches(" (level 5)").count() == 3).then_some(()));
 }
 
 #[test]

@@ -8,12 +8,10 @@ use std::time::Duration;
 
 use kvs_core::env::Env;
 use kvs_rng::hash::Hashing;
-use kvs_rng::layout::Level;
 use kvs_rng::log::core::Limits;
 use kvs_rng::node::{CollectionPace, NodeConfig};
 
 use crate::net::{PORT, Proxy, SimNetwork, address_of};
-use crate::operations::Operation;
 use crate::random::Draw;
 use crate::rules::Rule;
 use crate::world::{Machine, World};
@@ -53,10 +51,6 @@ pub(super) fn config(
     config.allow_weak_quorum = true;
     config.saver_silence = SAVER_SILENCE;
     config.zone = world.scenario.zone_of(index);
-    config.level = world.scenario.level;
-    if world.scenario.operations.contains(&Operation::Upgrade) {
-        config.level = Level::OLDEST_SERVED;
-    }
     if index == 0 {
         // The quorum may have changed by a later start.
         config.quorum = (start == 0).then_some(world.scenario.quorum);

@@ -5,7 +5,7 @@
 use kvs_core::Database;
 use serde_json::json;
 
-use super::port::{Port, Request, TIMEOUT_MS};
+use super::port::{Request, TIMEOUT_MS};
 use crate::operations::Operation;
 use crate::workloads::Context;
 
@@ -43,7 +43,7 @@ impl WalletCall {
 
     /// Makes one attempt, and fails unless it gets the right result. Does nothing in a scenario without the wallet.
     pub(crate) async fn send(self, context: &Context) -> Result<(), String> {
-        let Some(port) = port_of(context) else { return Ok(()) };
+        let Some(port) = context.http.as_ref() else { return Ok(()) };
         let (request, bodies) = self.request(context.world.scenario.home());
         match port.send(&request, TIMEOUT_MS).await {
             Some(response) if bodies.contains(&response.body.as_str()) => Ok(()),
@@ -52,17 +52,15 @@ impl WalletCall {
     }
 }
 
-fn port_of(context: &Context) -> Option<&Port> {
-    context.http.as_ref().filter(|_| context.world.scenario.starts_at_latest_level())
-}
-
 /// Makes a random call once the wallet has both credits, and describes a wrong response. The call may fail, but not because
 /// of the wallet's data.
 pub(super) async fn find_problem(context: &Context) -> Option<String> {
     use WalletCall::{Read, SavedCredit, UndoneCredit};
 
-    let port =
-        port_of(context).filter(|_| context.world.operations.is_prepared(Operation::Restore))?;
+    let port = context
+        .http
+        .as_ref()
+        .filter(|_| context.world.operations.is_prepared(Operation::Restore))?;
     let call = context.draw.pick([SavedCredit, UndoneCredit, Read, Read]);
     let (request, bodies) = call.request(context.world.scenario.home());
     let response = port.send(&request, TIMEOUT_MS).await?;

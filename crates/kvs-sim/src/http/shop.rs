@@ -59,8 +59,6 @@ fn database_of(context: &Context, shop: usize) -> Database {
     let world = &context.world;
     if shop > 0 {
         context.database(shop)
-    } else if !world.scenario.starts_at_latest_level() {
-        world.scenario.home()
     } else if world.operations.has_finished(Operation::Move) && context.draw.chance(80) {
         Database::new(MOVE_TARGET).unwrap_or_default()
     } else {

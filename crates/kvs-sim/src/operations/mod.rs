@@ -22,7 +22,6 @@ use async_trait::async_trait;
 use clap::ValueEnum;
 use futures_util::future::{join, join_all};
 use kvs::Kvs;
-use kvs_rng::layout::Level;
 use parking_lot::Mutex;
 
 use crate::check::Violation;
@@ -46,7 +45,7 @@ pub enum Operation {
     Import,
     /// A node joins the ring.
     Rebalance,
-    /// The nodes restart one by one, and the feature level of the previous release is raised to the latest one.
+    /// The nodes restart one by one, as in an upgrade that keeps the node protocol.
     Upgrade,
     /// The ring is saved to an archive.
     Backup,
@@ -118,8 +117,6 @@ struct Slot {
     started_ms: OnceLock<u64>,
     /// Whether the clients were still working at the start.
     has_load: OnceLock<bool>,
-    /// Whether the ring had feature level 5 at the start.
-    has_states: OnceLock<bool>,
     finished_ms: OnceLock<u64>,
     /// The failed steps, and the failed checks.
     failures: Mutex<Vec<String>>,
@@ -139,7 +136,6 @@ impl Operations {
             prepared_ms: OnceLock::new(),
             started_ms: OnceLock::new(),
             has_load: OnceLock::new(),
-            has_states: OnceLock::new(),
             finished_ms: OnceLock::new(),
             failures: Mutex::default(),
             problems: Mutex::default(),
@@ -156,12 +152,12 @@ impl Operations {
         pending().await
     }
 
-    /// Checks that no read misses a key while the operation runs. A ring promises that from feature level 5 on.
+    /// Checks that no read misses a key while the operation runs.
     async fn watch(&self, slot: &Slot, context: &Context) {
         let context = context.named(&format!("reads during {:?}", slot.operation));
         while slot.finished_ms.get().is_none() {
             context.pause(POLL_MS_MAX).await;
-            if slot.has_states.get() == Some(&true)
+            if slot.started_ms.get().is_some()
                 && let Some(key) = slot.steps.missing_key(&context).await
             {
                 slot.problems
@@ -186,8 +182,6 @@ impl Operations {
             } else if self.start_ms(context.world.scenario.seed).is_some_and(|ms| ms <= time.ms()) {
                 slot.started_ms.get_or_init(|| time.ms());
                 slot.has_load.get_or_init(|| context.is_working());
-                slot.has_states
-                    .get_or_init(|| context.kvs.node().is_some_and(|it| it.has_level(Level::V5)));
                 (slot.steps.run(&context).await, &slot.finished_ms)
             } else {
                 continue;

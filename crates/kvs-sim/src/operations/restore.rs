@@ -3,7 +3,6 @@
 //! A full restore would undo the clients' writes, so it is a [drill](crate::scenario::Drill::Restore).
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use futures_util::future::try_join_all;
@@ -24,8 +23,6 @@ const KEYS: u64 = 20;
 #[derive(Debug, Default)]
 pub(super) struct Restore {
     archive: OnceLock<Archive>,
-    /// Whether the restore has warned against retries, as it does before an upgrade to level 5.
-    has_warned: AtomicBool,
 }
 
 fn register(context: &Context, key: u64) -> kvs::Register<u64> {
@@ -57,7 +54,7 @@ impl Steps for Restore {
         let archive = self.archive.get().ok_or("there is no archive")?;
         let options = RestoreOptions::default().prefix(PREFIX).replace(true);
         let report = context.kvs.restore_with_report(archive.path(), &options, |_| {}).await?;
-        self.has_warned.store(report.retry_warning.is_some(), Ordering::Relaxed);
+        expect("warning about retries", report.retry_warning, None)?;
         with_retries(|| WALLET.retry(&context.kvs)).await
     }
 
@@ -67,9 +64,7 @@ impl Steps for Restore {
     }
 
     async fn check(&self, context: &Context) -> Probed {
-        if !self.has_warned.load(Ordering::Relaxed) {
-            WALLET.check(&context.kvs).await?;
-        }
+        WALLET.check(&context.kvs).await?;
         for call in [WalletCall::SavedCredit, WalletCall::UndoneCredit, WalletCall::FinalRead] {
             call.send(context).await?;
         }

@@ -4,7 +4,6 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
 
 use async_trait::async_trait;
-use kvs_rng::layout::Level;
 
 use super::{POLL_MS_MAX, Steps};
 use crate::backup;
@@ -51,10 +50,6 @@ impl Steps for Upgrade {
             while is_member() && !is_back() {
                 context.pause(POLL_MS_MAX).await;
             }
-        }
-        context.kvs.node().ok_or("the store has no node")?.upgrade().await?;
-        while context.world.reports().values().any(|it| it.layout.level() < Level::LATEST) {
-            context.pause(POLL_MS_MAX).await;
         }
         Ok(())
     }

@@ -35,9 +35,9 @@ impl Closings {
         self.closed.lock().get(&board).map_or(1, |season| season + 1)
     }
 
-    /// Returns the requests of the next final, if it is time for one. Finals need feature level 5.
+    /// Returns the requests of the next final, if it is time for one.
     fn next_final(&self, context: &Context) -> Option<Vec<Request>> {
-        let is_time = context.world.scenario.starts_at_latest_level() && context.draw.chance(25);
+        let is_time = context.draw.chance(25);
         let number = is_time.then(|| self.finals.fetch_add(1, Ordering::Relaxed))?;
         let name = (number < FINALS_MAX).then(|| format!("final/{number}"))?;
         let requests = [

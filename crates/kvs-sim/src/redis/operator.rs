@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kvs_core::internal::PROTOCOL;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::client::{Client, Patience};
@@ -29,11 +30,12 @@ pub(crate) async fn ask(
 /// Sends `ENTITY.REPLAY`, whose request and reply are binary.
 pub(crate) async fn replay(context: &Context, request: &[u8]) -> Probed<Vec<u8>> {
     let mut stream = context.redis.clone().ok_or("no server")?.connect(Arc::default(), || ());
-    let head = format!("*2\r\n$13\r\nENTITY.REPLAY\r\n${}\r\n", request.len());
+    let head =
+        format!("RING.PROTOCOL {PROTOCOL}\r\n*2\r\n$13\r\nENTITY.REPLAY\r\n${}\r\n", request.len());
     stream.write_all(&[head.as_bytes(), request, b"\r\nQUIT\r\n"].concat()).await?;
     let mut replies = Vec::new();
     stream.read_to_end(&mut replies).await?;
-    let bulk = replies.strip_prefix(b"$").and_then(|it| it.strip_suffix(b"\r\n+OK\r\n"));
+    let bulk = replies.strip_prefix(b"+OK\r\n$").and_then(|it| it.strip_suffix(b"\r\n+OK\r\n"));
     let reply = bulk.and_then(|it| it.splitn(2, |byte| *byte == b'\n').nth(1));
     Ok(reply.ok_or_else(|| String::from_utf8_lossy(&replies).replace("\r\n", " "))?.to_vec())
 }

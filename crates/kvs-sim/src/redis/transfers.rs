@@ -12,7 +12,6 @@ use kvs_check::history::Outcome;
 use super::client::{Client, Patience};
 use super::log::{Call, Log};
 use super::resp::{Reply, Request, request};
-use crate::operations::Operation;
 use crate::scenario::Fault;
 use crate::workloads::{Context, Workload};
 
@@ -98,11 +97,8 @@ async fn work(mut client: Client) {
 async fn send(client: &mut Client, requests: Vec<Request>, patience: Patience) {
     let has_id = requests.last().is_some_and(|last| last.iter().any(|word| word == "ID"));
     let scenario = &client.context.world.scenario;
-    // A suspend may outlast the window of an id, and ids don't move with database 0 before an upgrade to level 5.
-    let may_move_early = client.database == 0
-        && scenario.operations.contains(&Operation::Move)
-        && !scenario.starts_at_latest_level();
-    let may_repeat = has_id && !may_move_early && !scenario.has(|it| matches!(it, Fault::Sleep(_)));
+    // A suspend may outlast the window of an id.
+    let may_repeat = has_id && !scenario.has(|it| matches!(it, Fault::Sleep(_)));
     let replies = client.send(requests.clone(), patience).await;
     let is_done = replies.is_some_and(|all| all.iter().all(|it| it.error_code().is_none()));
     if may_repeat && client.context.is_working() && (!is_done || client.context.draw.chance(20)) {

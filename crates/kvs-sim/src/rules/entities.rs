@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use kvs_core::entity::{Begun, Turn, View};
+use kvs_core::entity::capability::Snapshots;
+use kvs_core::entity::{Begun, Turn};
 use kvs_core::{Batch, CallOptions, Dba, EntityStore, Result};
 use kvs_rng::hash::Bucket;
 use kvs_rng::identity::NodeId;
@@ -31,8 +32,8 @@ impl EntityStore for WithoutCommandIds {
         self.0.confirms_reads()
     }
 
-    async fn view(&self, name: &[u8], options: &CallOptions) -> Result<Option<View>> {
-        self.0.snapshots().view(name, options).await
+    fn as_snapshots(&self) -> Option<&dyn Snapshots> {
+        self.0.as_snapshots()
     }
 
     fn rows(&self) -> Arc<dyn Dba> {

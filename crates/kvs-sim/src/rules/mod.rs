@@ -65,8 +65,6 @@ pub enum Rule {
     FreshSharedReads,
     /// A command that meets a size limit discards its whole transaction or script.
     LimitsAbort,
-    /// While database 0 moves, a board's closing waits until its feed has moved.
-    ClosingsWait,
     /// A replacement that has lost its watch fails only if the contents have changed.
     LostWatches,
     /// A node whose own tasks run late waits longer for its peers.
@@ -94,7 +92,6 @@ impl Rule {
     pub(crate) fn safeguard(self) -> Option<Safeguard> {
         match self {
             Self::LimitsAbort => Some(Safeguard::LimitsAbort),
-            Self::ClosingsWait => Some(Safeguard::ClosingsWait),
             Self::LostWatches => Some(Safeguard::LostWatches),
             Self::StretchedTimeouts => Some(Safeguard::StretchedTimeouts),
             Self::YieldingCommands => Some(Safeguard::YieldingCommands),

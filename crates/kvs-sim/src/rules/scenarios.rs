@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use kvs_rng::layout::Level;
-
 use super::Rule;
 use crate::big_bucket;
 use crate::disk::{DiskFault, Room};
@@ -143,10 +141,6 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         }
         Rule::LimitsAbort => with_workload("redis-limits", &[]),
         Rule::LostWatches => with_workload("rescoring", &[]),
-        // From level 5 on, the state of the database refuses such a closing too.
-        Rule::ClosingsWait => {
-            Scenario { level: Level::V4, ..with_workload("redis-closings", &[Operation::Move]) }
-        }
         // The layout changes while a disk is full.
         Rule::Patience => {
             let faults = vec![

@@ -93,18 +93,13 @@ impl Driver<'_> {
         view: View,
         expected: &Snapshot,
     ) -> Result<(), Violation> {
-        let (mut replay, Replayed { time_ms, records_ms, .. }) =
-            self.replay(view, Until::Latest)?;
-        // The log has no records to add to a base from before an upgrade.
-        let has_old_records = view != View::Current
-            && self.world.scenario.operations.contains(&Operation::Upgrade)
-            && records_ms < time_ms;
+        let (mut replay, _) = self.replay(view, Until::Latest)?;
         let found = replay.contents()?;
         let journal = &self.world.shipping.journal;
         journal.note_final_records(|key, value| expected.0.record_with(key, value).is_some());
         let vanished = self.vanished_records(&found);
         self.compare("the latest replay equals the ring", expected, &found, |name| {
-            !(has_old_records && name.starts_with("record ") || vanished.contains(name))
+            !vanished.contains(name)
         });
         Ok(())
     }

@@ -17,7 +17,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use kvs_core::internal::simulated::Limits;
-use kvs_rng::layout::{Level, Quorum};
+use kvs_rng::layout::Quorum;
 
 use crate::operations::Operation;
 use crate::random::Draw;
@@ -84,8 +84,6 @@ pub struct Scenario {
     pub short_logs: bool,
     /// Whether a quarter of the reads wait for the disk, so that entities are cold.
     pub slow_reads: bool,
-    /// The feature level of the ring, unless an upgrade is among the operations.
-    pub level: Level,
     /// The drill that follows the final reads, if any.
     pub drill: Option<Drill>,
     /// The names of the [workloads] that run besides records, entities and boards.
@@ -175,7 +173,6 @@ impl Scenario {
             skips_outgoing: false,
             short_logs,
             slow_reads: false,
-            level: Level::LATEST,
             drill: Drill::draw(seed, zones),
             workloads: workloads::of_seed(seed),
             operations: Vec::new(),
@@ -207,7 +204,6 @@ impl Scenario {
             skips_outgoing: false,
             short_logs: false,
             slow_reads: false,
-            level: Level::LATEST,
             drill: None,
             workloads: Vec::new(),
             operations: Vec::new(),
@@ -263,9 +259,9 @@ impl Scenario {
         self.faults.iter().any(|(_, fault)| matches(fault))
     }
 
-    /// Returns whether transactions can span buckets from the start, so that the workloads need no hash tags.
+    /// Returns whether the workloads use no hash tags. Scenarios with an upgrade keep them, to cover transactions in one bucket.
     pub(crate) fn is_untagged(&self) -> bool {
-        self.starts_at_latest_level()
+        !self.operations.contains(&Operation::Upgrade)
     }
 
     /// Returns `text` with the hash tag `tag` turned into a plain prefix, if the scenario [is untagged](Self::is_untagged).

@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use kvs_core::Database;
-use kvs_rng::layout::Level;
 
 use super::{Fault, Scenario};
 use crate::operations::Operation;
@@ -41,12 +40,6 @@ impl Scenario {
     pub fn home(&self) -> Database {
         let moves = self.operations.contains(&Operation::Move);
         Database::new(if moves { 2 } else { 0 }).unwrap_or_default()
-    }
-
-    /// Returns whether the ring has the latest feature level from the start. Older levels don't protect HTTP clients during
-    /// a move or a restore.
-    pub(crate) fn starts_at_latest_level(&self) -> bool {
-        self.level == Level::LATEST && !self.operations.contains(&Operation::Upgrade)
     }
 
     /// Returns the numbers of the other databases that clients may use. A move fills database 1, and an import database 15.

@@ -5,7 +5,6 @@ use std::time::Duration;
 use clap::ValueEnum;
 
 use super::{Fault, Scenario};
-use crate::operations::Operation;
 use crate::random::Draw;
 
 /// The settings of a continuous backup and its standby. Times count from the start of the clients.
@@ -89,8 +88,7 @@ impl Scenario {
         let promotes_at_ms = draw.chance(40).then(|| self.lasts_ms - draw.below(self.lasts_ms / 3));
         let is_delayed = promotes_at_ms.is_some() && draw.chance(50);
         self.shipping = Some(Shipping {
-            // Shipping needs the latest feature level.
-            starts_under_load: draw.chance(20) || self.operations.contains(&Operation::Upgrade),
+            starts_under_load: draw.chance(20),
             outage_ms: (outage_ms, outage_ms + draw.below(self.lasts_ms / 2)),
             is_versioned: Draw::new(self.seed, "versioned storage").chance(30),
             forces_gap,

@@ -58,15 +58,13 @@ struct Effect {
     is_erased: bool,
 }
 
-/// Returns how many places of each cohort the closings list. Any need feature level 5.
-fn winners(context: &Context) -> u32 {
-    if context.world.scenario.starts_at_latest_level() { SEATS - 1 } else { 0 }
-}
+/// How many places of each cohort the closings list.
+const WINNERS: u32 = SEATS - 1;
 
 async fn declare(context: &Context) -> Result<Vec<Board<usize, i64>>, BoardError> {
     let league = League::new(SEATS).tiers(TIERS).promote(1).relegate(1);
     let rules = Rules::default().periods([Cycle::Season]).keep(KEEP_MAX).league(league);
-    let (rules, mut boards) = (rules.closings(CLOSINGS).winners(winners(context)), Vec::new());
+    let (rules, mut boards) = (rules.closings(CLOSINGS).winners(WINNERS), Vec::new());
     for name in BOARDS {
         boards.push(context.entities.board(name, &rules).await?);
     }
@@ -159,7 +157,7 @@ impl Leagues {
                 ));
             }
             let announced = feed.iter().rev().zip(&seasons);
-            problems.extend(announced.filter_map(|it| check_winners(it.0, it.1, winners(context))));
+            problems.extend(announced.filter_map(|it| check_winners(it.0, it.1, WINNERS)));
             self.problems.lock().extend(problems.iter().map(|it| format!("{name}: {it}")));
         }
         Ok(())

@@ -438,12 +438,6 @@ fn a_transaction_that_commits_up_to_a_limit_is_detected() {
 }
 
 #[test]
-#[ignore = "takes a minute: cargo xtask test --thorough"]
-fn closings_that_a_move_displaces_are_detected() {
-    assert_fails_without(Rule::ClosingsWait, "but its closings are");
-}
-
-#[test]
 fn a_replacement_that_a_new_owner_fails_is_detected() {
     assert_fails_without(Rule::LostWatches, "nobody wrote");
 }

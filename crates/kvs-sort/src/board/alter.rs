@@ -15,7 +15,7 @@ const EARLIER_MAX: usize = 8;
 /// The key suffix of the row with the earlier values of `winners`.
 const EARLIER_WINNERS: u8 = 0x13;
 
-/// New values for a board's `keep`, `limit`, `winners` and league. Changes to the league start with its next period, and need feature level 4.
+/// New values for a board's `keep`, `limit`, `winners` and league. Changes to the league start with its next period.
 ///
 /// ```
 /// let a_year_of_everyone = kvs_sort::board::Alteration::default().keep(52).limit(None);
@@ -87,7 +87,7 @@ impl Alteration {
         Self { limit: Some(limit), ..self }
     }
 
-    /// Changes how many [winners](Rules::winners) the next closings list. Needs feature level 5.
+    /// Changes how many [winners](Rules::winners) the next closings list.
     #[must_use]
     pub fn winners(self, winners: u32) -> Self {
         Self { winners: Some(winners), ..self }

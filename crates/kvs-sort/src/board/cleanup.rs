@@ -28,7 +28,7 @@ impl Board<'_> {
             let scan = lifecycle::scan(from.clone()..range.end).limit(CLEANUP_ROWS_MAX);
             let (mut batch, last) = self.rows.deletes(&scan).await?;
             let removed = batch.len() as u64;
-            if let Some(last) = last.filter(|_| self.rows.dba().has_level_3()) {
+            if let Some(last) = last {
                 batch = batch.put(&*key, (range.start, last).to_bytes()?);
             }
             if removed > 0 {

@@ -60,13 +60,6 @@ impl State {
     }
 }
 
-/// Returns whether this is the header of a board that release 0.1.2 can't read.
-pub fn is_level_5_board(header: &[u8]) -> bool {
-    header::is_kind(header, super::TYPE)
-        && header::state::<Collection<State>>(header)
-            .is_ok_and(|it| it.state.rules.winner_count() > 0)
-}
-
 /// Records `receipt`, and returns the next closing to deliver. Those of earlier boards of the same name come first.
 pub(super) async fn outbox(rows: &Rows, receipt: Option<Receipt>, env: &Env) -> Result<Outbox> {
     let live = rows.header().await?;

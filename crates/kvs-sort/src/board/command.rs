@@ -7,7 +7,7 @@ use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::Collection;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
-    Access, Context, LifecycleStep, Operation, OperationError, Output, Since,
+    Access, Context, LifecycleStep, Operation, OperationError, Output,
 };
 use kvs_core::entity::outbox::Receipt;
 use kvs_core::entity::typed::ValueUse;
@@ -288,7 +288,7 @@ pub enum BoardCommand {
     /// Sets the tiers of members that the league doesn't know. Returns a plain `()`.
     #[doc(hidden)]
     RestoreTiers { tiers: Vec<(OrderedBytes, u32)> },
-    /// Like `Submit` with [`Mode::Best`], but returns [`WithDisplaced`]. This command and the later ones need feature level 4.
+    /// Like `Submit` with [`Mode::Best`], but returns [`WithDisplaced`].
     #[doc(hidden)]
     SubmitBest {
         period: Option<Period>,
@@ -296,7 +296,6 @@ pub enum BoardCommand {
         submissions: Vec<Submission<OrderedBytes>>,
     },
     /// Sets the tiers of members. Returns a plain list of the tiers that they had.
-    /// Needs feature level 4.
     SetTiers {
         /// Each member with its new tier.
         tiers: Vec<(OrderedBytes, u32)>,
@@ -319,7 +318,7 @@ pub enum BoardCommand {
     /// Sets the tiers that members had in `period`, unless the league has newer ones. Returns a plain `()`.
     #[doc(hidden)]
     RestoreTiersIn { period: Period, tiers: Vec<(OrderedBytes, u32)> },
-    /// Like `Alter`, with the alteration's changes to the league, and its number of winners. Needs feature level 5.
+    /// Like `Alter`, with the alteration's changes to the league, and its number of winners.
     AlterWinners(Box<(Alteration, LeagueChange, u32)>),
 }
 
@@ -498,24 +497,6 @@ impl Operation for BoardCommand {
             | Self::Info { .. }
             | Self::Read { .. } => Access::ReadSnapshot,
             _ => Access::Write,
-        }
-    }
-
-    fn since(&self) -> Since {
-        match self {
-            Self::Declare { rules } if rules.winner_count() > 0 => Since::Level5,
-            Self::AlterWinners(_) => Since::Level5,
-            Self::Declare { rules } if !rules.league_options().is_default() => Since::Level4,
-            Self::League { query: LeagueQuery::History, .. }
-            | Self::SubmitBest { .. }
-            | Self::SetTiers { .. }
-            | Self::AlterLeague(_)
-            | Self::NewClosedEntries { .. }
-            | Self::Reseat { .. }
-            | Self::SwapClosedEntries { .. }
-            | Self::RestoreHistory(_)
-            | Self::RestoreTiersIn { .. } => Since::Level4,
-            _ => Since::FirstRelease,
         }
     }
 

@@ -67,7 +67,7 @@ pub enum Ties {
 }
 keywords!(Ties, "tie rule", First = "first", Last = "last", Name = "name");
 
-/// The kinds of periods that feature level 2 has. [`PeriodKind`] adds hours and years.
+/// The common kinds of periods. [`PeriodKind`] adds hours and years.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Cycle {
     /// One period that never closes.

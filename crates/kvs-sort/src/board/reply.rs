@@ -74,8 +74,8 @@ pub struct Submitted<S = Vec<Number>> {
     pub period: PeriodInfo,
     /// The results in the board's other open periods, in their declared order.
     pub other_periods: Vec<Submitted<S>>,
-    /// The data of the member's previous best score in this period, if `best` has replaced it with other data. It needs feature
-    /// level 4, and a batch returns only the first MiB of such data.
+    /// The data of the member's previous best score in this period, if `best` has replaced it with other data. A batch
+    /// returns only the first MiB of such data.
     #[serde(skip)]
     pub displaced: Option<Vec<u8>>,
     /// Whether a closed period may still have the `displaced` data, so that you must keep what it points to. This assumes that

@@ -260,7 +260,7 @@ impl Rules {
     }
 
     /// Lists the best `count` members of each period in [its closing](super::ClosingWithWinners), or those of each cohort in a
-    /// league. At most 1,000; the default is 0. Needs feature level 5.
+    /// league. At most 1,000; the default is 0.
     ///
     /// ```
     /// use kvs_sort::board::{Cycle, Rules};

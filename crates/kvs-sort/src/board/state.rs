@@ -31,7 +31,7 @@ pub(super) struct State {
 /// The state that the first format of a board lacks.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Extension {
-    /// Whether any summary has a revision, and the state of feature level 4. An optional `()` is encoded like a `bool`.
+    /// Whether any summary has a revision, and a league's history. An optional `()` is encoded like a `bool`.
     head: Extended<(), LeagueHistory>,
     /// Earlier values of `keep` and `limit`, which a declaration may still name.
     pub(super) earlier_limits: Vec<(u32, Option<u64>)>,
@@ -39,13 +39,6 @@ pub(super) struct Extension {
     pub(super) floors: Vec<(PeriodKind, u32)>,
     /// The first period and cohort of a league whose moves have not been written to the tier rows.
     pub(super) unapplied: (u32, Seat),
-}
-
-impl State {
-    /// Returns whether the header has a league's options or history.
-    pub(super) fn needs_level_4(&self) -> bool {
-        !self.rules.league_options().is_default() || !self.tail.extension.head.extension.is_empty()
-    }
 }
 
 impl CollectionState for State {

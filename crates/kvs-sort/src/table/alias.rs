@@ -2,8 +2,8 @@
 //!
 //! Other tables keep both keys apart. Their users may convert a record by putting `7` and deleting `"7"`.
 //!
-//! A new record is stored under the key as it was written, because an owner of release 0.1.2 looks only there, and a Rust program
-//! decodes it as its own key type. At feature level 5, front ends write the [canonical key](State::canonical_key). If a table
+//! A new record is stored under the key as it was written, because a Rust program
+//! decodes it as its own key type. Front ends write the [canonical key](State::canonical_key). If a table
 //! already has both records, each key names its own.
 
 use kvs_core::Result;

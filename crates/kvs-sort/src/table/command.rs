@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 
 use kvs_core::codec::{Bytes, JsonRecord};
-use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
-use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output, Since};
-use kvs_core::{Result, Value, Versioned};
+use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output};
+use kvs_core::{Result, Value};
 use serde::{Deserialize, Serialize};
 
-use super::state::State;
 use super::term::Precision;
 use super::{Column, Find, Indexes, Replacement, Table, TableError, TableKey};
 use crate::CLEANUP_ROWS_MAX;
@@ -106,24 +104,22 @@ pub enum TableCommand {
         /// The columns by name.
         types: BTreeMap<String, Column>,
     },
-    /// Like [`Declare`](Self::Declare), but the new indexes keep all digits of an integer, and cover lists in every table. Needs
-    /// feature level 5.
+    /// Like [`Declare`](Self::Declare), but the new indexes keep all digits of an integer, and cover lists in every table.
     DeclareExact {
         /// The indexes that the table must have.
         indexes: Indexes,
     },
-    /// Like [`Find`](Self::Find), but compares integers of any size exactly. Needs feature level 5.
+    /// Like [`Find`](Self::Find), but compares integers of any size exactly.
     FindExact {
         /// The query.
         find: Find,
         /// Whether an integer beyond 64 bits also matches as a string of its digits.
         or_digits: bool,
     },
-    /// Returns the fields of each index that was created below feature level 5 (`Vec<Vec<String>>`). Such an index rounds
-    /// integers beyond 64 bits, and skips the lists of an untyped table. Needs feature level 5.
+    /// Returns the fields of each index that was created before release 0.1.3 (`Vec<Vec<String>>`). Such an index rounds
+    /// integers beyond 64 bits, and skips the lists of an untyped table.
     OutdatedIndexes,
-    /// Returns `7` for `"7"` if [both name one record](TableKey), and otherwise the same [`TableKey`]. Needs feature level 5, at which
-    /// every owner finds the record by either key.
+    /// Returns `7` for `"7"` if [both name one record](TableKey), and otherwise the same [`TableKey`].
     CanonicalKey {
         /// The key as it was written.
         key: TableKey,
@@ -142,25 +138,6 @@ impl TableCommand {
     /// ```
     pub fn find(find: Find, or_digits: bool) -> Self {
         if find.has_long_integer() { Self::FindExact { find, or_digits } } else { Self::Find(find) }
-    }
-
-    /// Returns the command to send instead if the ring is below feature level 5, if there is one.
-    ///
-    /// ```
-    /// use kvs_sort::table::{Indexes, TableCommand};
-    ///
-    /// let exact = TableCommand::DeclareExact { indexes: Indexes::new() };
-    /// assert_eq!(exact.fallback(), Some(TableCommand::Declare { indexes: Indexes::new() }));
-    /// ```
-    pub fn fallback(&self) -> Option<Self> {
-        match self {
-            Self::DeclareExact { indexes } => Some(Self::Declare { indexes: indexes.clone() }),
-            Self::FindExact { find, or_digits } => {
-                let find = if *or_digits { find.spellings().pop()? } else { find.clone() };
-                Some(Self::Find(find.rounded()))
-            }
-            _ => None,
-        }
     }
 
     /// Returns whether the command only reads.
@@ -190,12 +167,6 @@ impl TableCommand {
             | Self::DeclareColumns { .. }
             | Self::Seen { .. } => false,
         }
-    }
-
-    /// Returns whether the table with this header can only be stored at feature level 2.
-    #[deprecated(since = "0.1.2", note = "every serving ring has feature level 3")]
-    pub fn needs_level_2(header: &[u8]) -> bool {
-        header::state::<Versioned<State>>(header).is_ok_and(|state| state.0.has_columns())
     }
 
     async fn run(self, context: Context<'_>) -> Result<Output, TableError> {
@@ -261,16 +232,6 @@ impl Operation for TableCommand {
 
     fn access(&self) -> Access {
         if self.is_query() { Access::ReadRow } else { Access::Write }
-    }
-
-    fn since(&self) -> Since {
-        match self {
-            Self::DeclareExact { .. }
-            | Self::FindExact { .. }
-            | Self::OutdatedIndexes
-            | Self::CanonicalKey { .. } => Since::Level5,
-            _ => Since::FirstRelease,
-        }
     }
 
     fn lifecycle(step: LifecycleStep) -> Option<Self> {

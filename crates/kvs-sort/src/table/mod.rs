@@ -18,7 +18,6 @@ mod find;
 mod follow;
 mod index;
 mod key;
-pub(crate) mod level;
 mod overflow;
 mod record;
 mod select;

@@ -29,8 +29,8 @@ pub use plan::{Known, Misfit, Plan, ReadOptions, RowOptions, Survey};
 
 /// The number of characters of a value that a note quotes.
 const EXAMPLE_CHARS_MAX: usize = 60;
-/// The advice for an index that was created below feature level 5.
-const REBUILD: &str = "after `kvs ring upgrade`, drop the index and add it again";
+/// The advice for an index that was created before release 0.1.3.
+const REBUILD: &str = "drop the index and add it again";
 /// Markers for a missing value.
 const MISSING_MARKERS: [&str; 10] =
     ["", "-", "–", "NA", "N/A", "n/a", "#N/A", "NaN", "null", "NULL"];

@@ -53,28 +53,16 @@ impl Kvs {
         lock: &super::lock::RestoreLock,
         selection: &Selection,
     ) -> Result<()> {
-        use kvs_core::{RecordPlace, stream};
-
         self.clear_replies(selection).await?;
         for directory in self.index_directories(selection).await? {
             lock.drop_index(directory).await?;
         }
         if let Some(prefix) = selection.prefix() {
-            let records =
-                lock.keys(prefix).map_or_else(|| self.keys(prefix), crate::chunks::without);
+            let records = crate::chunks::without(lock.keys(prefix));
             return self.delete_selected(prefix, selection, records).await;
         }
         // Unlike `keys`, this includes the chunks of files, and reads one bucket at a time.
-        let this = self.clone();
-        let records = stream::pages(RecordPlace::default(), move |place| {
-            let this = this.clone();
-            Box::pin(async move {
-                let page = this.record_page(place, &CallOptions::default()).await?;
-                let keys: Vec<Key> = page.records.into_iter().map(|row| row.key).collect();
-                Ok((keys, page.next))
-            })
-        });
-        let records = lock.keys(b"").unwrap_or(records);
+        let records = lock.keys(b"");
         self.delete_records(records, |key| !crate::internal::is_script(key)).await?;
         Ok(lock.flush().await?)
     }

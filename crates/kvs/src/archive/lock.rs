@@ -27,8 +27,6 @@ const BEGIN_TIMEOUT: Duration = Duration::from_secs(360);
 /// interrupted, and stays read-only.
 pub(super) struct RestoreLock {
     pub(super) id: u64,
-    /// Whether the cluster also refuses reads of the selected keys.
-    blocks_reads: bool,
     cluster: Kvs,
     _close: oneshot::Sender<()>,
     heartbeat: JoinHandle<()>,
@@ -38,13 +36,9 @@ impl RestoreLock {
     /// Blocks the writes of everyone else, and waits for those in flight.
     pub(super) async fn acquire(kvs: &Kvs, selection: &Selection) -> Result<Self> {
         let id = kvs.env.random.next_u64();
-        let (blocks_reads, client) = (kvs.has_database_states().await?, process_description());
         let is_name = matches!(selection.keys, Keys::Name(_));
         let part = selection.prefix().map(|it| (Bytes(selection.database.qualify(it)), is_name));
-        let begin = match blocks_reads {
-            true => Request::BeginLoading { id, client, part },
-            false => Request::Begin { id, client, is_partial: part.is_some() },
-        };
+        let begin = Request::Begin { id, client: process_description(), part };
         let (cluster, heartbeats) =
             (kvs.with_own_pool(SLOW_TIMEOUT), kvs.with_own_pool(HEARTBEAT_TIMEOUT));
         let ((report, begun), (_close, closed)) = (oneshot::channel(), oneshot::channel());
@@ -61,7 +55,7 @@ impl RestoreLock {
             // This does nothing if the restore has finished, or never began.
             let _ = heartbeats.send(Request::Interrupt { id }).await;
         });
-        let lock = Self { id, blocks_reads, cluster, _close, heartbeat };
+        let lock = Self { id, cluster, _close, heartbeat };
         begun.await.map_err(|_closed| DbaError::Ring {
             operation: "restore",
             reason: "the background task exited".to_owned(),
@@ -71,20 +65,17 @@ impl RestoreLock {
         Ok(lock)
     }
 
-    /// Lists the records and chunks with `prefix`. Returns `None` below feature level 5, where an ordinary listing works.
-    pub(super) fn keys(&self, prefix: &[u8]) -> Option<BoxStream<'static, Key>> {
-        if !self.blocks_reads {
-            return None;
-        }
+    /// Lists the records and chunks with `prefix`.
+    pub(super) fn keys(&self, prefix: &[u8]) -> BoxStream<'static, Key> {
         let (id, cluster, prefix) = (self.id, self.cluster.clone(), Bytes(prefix.to_vec()));
-        Some(stream::pages(KeyCursor::default(), move |cursor| {
+        stream::pages(KeyCursor::default(), move |cursor| {
             let (cluster, prefix) = (cluster.clone(), prefix.clone());
             Box::pin(async move {
                 let reply = cluster.send(Request::Keys { id, prefix, cursor }).await?;
                 let (keys, next) = KeyPage::from_bytes(&reply)?;
                 Ok((Vec::from_iter(keys.into_iter().map(RecordKey::into_key)), next))
             })
-        }))
+        })
     }
 
     /// Deletes all entities except the users and the state of scheduled backups.
@@ -112,17 +103,6 @@ impl RestoreLock {
 }
 
 impl Kvs {
-    /// Returns whether this is a cluster at feature level 5 or higher.
-    async fn has_database_states(&self) -> Result<bool> {
-        match &self.mode {
-            Mode::Embedded { .. } => Ok(false),
-            #[cfg(feature = "cluster")]
-            Mode::Cluster { node, .. } => Ok(node.has_level(crate::cluster::Level::V5)),
-            #[cfg(feature = "client")]
-            Mode::Client(servers) => servers.has_level(5).await,
-        }
-    }
-
     /// Returns a handle whose [requests](Self::send) don't queue behind the restore's writes.
     #[cfg_attr(not(feature = "client"), expect(unused_variables, reason = "a node has no pool"))]
     fn with_own_pool(&self, reply_timeout: Duration) -> Self {

@@ -21,7 +21,6 @@ mod counts;
 mod directories;
 #[cfg(feature = "search")]
 mod index_keys;
-mod level;
 mod live_rows;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod lock;

@@ -11,7 +11,6 @@ use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{BoxStream, Database, Result, RowKind, RowRef, StoredRow};
 
-use super::level::NeededLevel;
 use super::live_rows::{LiveRows, is_header};
 use super::orphans::is_directory;
 use super::read::Visitor;
@@ -36,7 +35,6 @@ pub(super) struct Plan {
     pub(super) has_movable_keys: bool,
     /// Whether any is a board that [announces](passes::announces) closings.
     pub(super) has_closings: bool,
-    pub(super) level: NeededLevel,
     #[cfg(feature = "search")]
     pub(super) index_keys: super::index_keys::IndexKeys,
     /// In a partial restore, the partitions of the selected files' chunks. A chunk doesn't name its file, and may come before it.
@@ -57,7 +55,6 @@ impl Plan {
             has_redis_settings: false,
             has_movable_keys: false,
             has_closings: false,
-            level: NeededLevel::default(),
             #[cfg(feature = "search")]
             index_keys: Default::default(),
             chunks: BTreeSet::new(),
@@ -128,7 +125,6 @@ impl Visitor for Plan {
             RowKind::Entity if self.selection.has_entity(name) => {
                 #[cfg(feature = "search")]
                 self.index_keys.add(name, clustering);
-                self.level.add(name, clustering, value);
                 if clustering.is_empty() {
                     self.databases.insert(Database::of(name));
                     self.has_redis_settings |= name == crate::internal::RedisSettings::NAME;

@@ -16,7 +16,6 @@ use crate::kvs::{Kvs, Mode};
 #[serde(default)]
 struct Destination {
     cluster_id: Option<String>,
-    level: Option<u16>,
     databases: Vec<ClosedDatabase>,
 }
 
@@ -27,7 +26,7 @@ struct ClosedDatabase {
 }
 
 impl Kvs {
-    /// Fails if the selected keys need a higher feature level, or would arrive in a database that has moved. Returns the id of the
+    /// Fails if the selected keys would arrive in a database that has moved. Returns the id of the
     /// cluster, if there is one and the user may read it.
     #[boxed]
     pub(super) async fn preflight(
@@ -46,7 +45,7 @@ impl Kvs {
                  data instead, or reopen database 0 with `kvs ring redis-database {to}`"
             )
         });
-        match ring.level.and_then(|level| plan.level.refusal(level)).or(moved) {
+        match moved {
             Some(problem) => Err(ArchiveError::Refused { path: path.to_owned(), problem }.into()),
             None => Ok(ring.cluster_id),
         }
@@ -69,9 +68,8 @@ impl Kvs {
                     Moved { to } | Moving { to } => Some(to.number()),
                     _ => None,
                 };
-                let level = node.layout().map(|layout| layout.level().number());
                 let cluster_id = node.layout().map(|layout| layout.cluster().to_string());
-                Destination { cluster_id, level, databases: vec![ClosedDatabase { to }] }
+                Destination { cluster_id, databases: vec![ClosedDatabase { to }] }
             }
             #[cfg(feature = "client")]
             Mode::Client(servers) => match servers.ring_status().await {

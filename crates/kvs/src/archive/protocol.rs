@@ -12,8 +12,9 @@ use crate::kvs::{Kvs, Mode};
 /// A request of the restore `id`. A variant's position is its number on the wire. The reply is empty unless stated.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Blocks the writes of everyone else.
-    Begin { id: u64, client: String, is_partial: bool },
+    /// Blocks the writes of everyone else, and their reads of the selected keys. `part` is a stored prefix, and whether that is a
+    /// whole name.
+    Begin { id: u64, client: String, part: Option<(Bytes, bool)> },
     /// A heartbeat.
     Keep { id: u64 },
     /// Resumes writes.
@@ -30,10 +31,7 @@ pub(super) enum Request {
     Command { id: u64, name: Bytes, command: Bytes, command_id: Option<String> },
     /// Writes records of one partition. A row without a value is deleted.
     Write { id: u64, partition: Bytes, rows: Vec<(Bytes, Option<Bytes>)>, ttl: Option<Duration> },
-    /// Like `Begin`, but also refuses other reads of the selected keys. `part` is a stored prefix, and whether that is a whole
-    /// name. Needs feature level 5.
-    BeginLoading { id: u64, client: String, part: Option<(Bytes, bool)> },
-    /// Lists the records with a prefix, and returns a [`KeyPage`]. Needs feature level 5.
+    /// Lists the records with a prefix, and returns a [`KeyPage`].
     Keys { id: u64, prefix: Bytes, cursor: KeyCursor },
 }
 
@@ -100,7 +98,7 @@ mod node {
         Batch, CallOptions, Database, DbaError, Key, Outcome, RecordPlace, Result, Value,
     };
     use kvs_rng::consensus::ProposeError;
-    use kvs_rng::layout::{Level, Loading};
+    use kvs_rng::layout::Loading;
     use kvs_rng::log::shipping::Marker;
     use kvs_rng::node::Node;
 
@@ -121,11 +119,8 @@ mod node {
         /// Names an encoded request of a restore for the audit log, or returns `None` for one of its many writes and heartbeats.
         pub fn restore_step(request: &[u8]) -> Option<&'static str> {
             match Request::from_bytes(request).ok()? {
-                Request::Begin { is_partial: false, .. }
-                | Request::BeginLoading { part: None, .. } => Some("begin"),
-                Request::Begin { is_partial: true, .. } | Request::BeginLoading { .. } => {
-                    Some("begin partial")
-                }
+                Request::Begin { part: None, .. } => Some("begin"),
+                Request::Begin { .. } => Some("begin partial"),
                 Request::Flush { .. } => Some("flush"),
                 Request::Finish { .. } => Some("finish"),
                 Request::Interrupt { .. } => Some("interrupt"),
@@ -135,10 +130,10 @@ mod node {
         }
 
         /// Tells a continuous backup that the restore `id` begins to replace `keys`.
-        async fn mark_restore(&self, id: u64, keys: Loading, is_partial: bool) -> Result<()> {
+        async fn mark_restore(&self, id: u64, keys: Loading) -> Result<()> {
             let node = self.node().ok_or_else(no_cluster)?;
             // The listed time of the flush must not be inside the restore.
-            if !is_partial && node.has_level(Level::V5) {
+            if keys == Loading::All {
                 self.mark_flush(None, &options_of(id)).await.map_err(of_store)?;
             }
             Marker::Restoring(keys).ship(node.logs(), Some(id)).await
@@ -169,22 +164,15 @@ mod node {
         pub(super) async fn serve(&self, request: Request) -> Result<Vec<u8>> {
             let node = self.node().ok_or_else(no_cluster)?;
             match request {
-                Request::Begin { id, client, is_partial } => {
-                    begin(node, id, &client, (!is_partial).then_some(&Loading::All)).await?;
-                    // The reads of an older client carry no id, so the keys of an interrupted restore must open.
-                    node.set_loading(id, None).await?;
-                    self.mark_restore(id, Loading::All, is_partial).await?;
-                }
-                Request::BeginLoading { id, client, part } => {
+                Request::Begin { id, client, part } => {
                     let keys = match part {
                         None => Loading::All,
                         Some((name, true)) => Loading::Name(name.0),
                         Some((prefix, false)) => Loading::Prefix(prefix.0),
                     };
-                    begin(node, id, &client, Some(&keys)).await?;
+                    begin(node, id, &client, &keys).await?;
                     node.set_loading(id, Some(keys.clone())).await?;
-                    let is_partial = keys != Loading::All;
-                    self.mark_restore(id, keys, is_partial).await?;
+                    self.mark_restore(id, keys).await?;
                 }
                 Request::Keys { id, prefix, cursor: (part, after) } => {
                     let cursor = RecordPlace { part, after: after.map(RecordKey::into_key) };
@@ -209,9 +197,6 @@ mod node {
                 }
                 Request::Flush { id } => {
                     let (writer, options) = (self.restoring(id), options_of(id));
-                    if !node.has_level(Level::V5) {
-                        self.mark_flush(None, &options).await.map_err(of_store)?;
-                    }
                     Box::pin(writer.flush(Extent::All, &options)).await.map_err(of_store)?;
                 }
                 Request::DropIndex { id, directory } => {
@@ -243,12 +228,12 @@ mod node {
         }
     }
 
-    /// Blocks other writes for a restore of `keys`. An older client doesn't name the keys of a partial restore.
-    async fn begin(node: &Node, id: u64, client: &str, keys: Option<&Loading>) -> Result<()> {
+    /// Blocks other writes for a restore of `keys`.
+    async fn begin(node: &Node, id: u64, client: &str, keys: &Loading) -> Result<()> {
         if node.layout().is_some_and(|it| it.saver().is_some_and(|saver| saver.is_interrupted())) {
             check_takeover(node, keys)?;
         }
-        let is_partial = !matches!(keys, Some(Loading::All));
+        let is_partial = *keys != Loading::All;
         node.begin_restore(id, client, is_partial).await.map_err(of_layout)?;
         // Another restore may have been interrupted while this one waited.
         let checked = check_takeover(node, keys);
@@ -259,7 +244,7 @@ mod node {
     }
 
     /// Fails unless `keys` include all that an interrupted partial restore has left incomplete.
-    fn check_takeover(node: &Node, keys: Option<&Loading>) -> Result<()> {
+    fn check_takeover(node: &Node, keys: &Loading) -> Result<()> {
         let layout = node.layout();
         let incomplete = layout.as_ref().and_then(|it| it.states().loading());
         let (what, name) = match incomplete {
@@ -270,11 +255,9 @@ mod node {
         };
         let (database, key) = Database::split(name);
         let is_included = match keys {
-            Some(Loading::All) => true,
-            Some(Loading::Prefix(prefix)) => {
-                Database::of(prefix) == database && name.starts_with(prefix)
-            }
-            _ => keys == incomplete,
+            Loading::All => true,
+            Loading::Prefix(prefix) => Database::of(prefix) == database && name.starts_with(prefix),
+            _ => Some(keys) == incomplete,
         };
         if is_included {
             return Ok(());
@@ -317,8 +300,7 @@ mod tests {
     fn the_encoding_is_pinned() {
         let (id, a) = (7, || Bytes(vec![b'a']));
         let rows = vec![(a(), Some(a())), (a(), None)];
-        let cases: [(Request, &[u8]); 11] = [
-            (Request::Begin { id, client: "a".to_owned(), is_partial: true }, b"\0\x07\x01a\x01"),
+        let cases: [(Request, &[u8]); 10] = [
             (Request::Keep { id }, b"\x01\x07"),
             (Request::Finish { id }, b"\x02\x07"),
             (Request::Interrupt { id }, b"\x03\x07"),
@@ -334,12 +316,12 @@ mod tests {
                 b"\x08\x07\x01a\x02\x01a\x01\x01a\x01a\0\x01\x02\0",
             ),
             (
-                Request::BeginLoading { id, client: "a".to_owned(), part: Some((a(), true)) },
-                b"\x09\x07\x01a\x01\x01a\x01",
+                Request::Begin { id, client: "a".to_owned(), part: Some((a(), true)) },
+                b"\0\x07\x01a\x01\x01a\x01",
             ),
             (
                 Request::Keys { id, prefix: a(), cursor: (2, Some(RecordKey(a(), a()))) },
-                b"\x0a\x07\x01a\x02\x01\x01a\x01a",
+                b"\x09\x07\x01a\x02\x01\x01a\x01a",
             ),
         ];
         for (request, bytes) in cases {

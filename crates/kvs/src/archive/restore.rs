@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kvs_consistency::internal::StoredReplies;
-use kvs_core::entity::ledger;
+use kvs_core::entity::changelog;
 use kvs_core::{BoxStream, Database, Dba, DbaError, Key, RowKind, StoredRow};
 use kvs_macros::boxed;
 use parking_lot::Mutex;
@@ -31,7 +31,7 @@ use crate::kvs::{Kvs, Mode};
 
 type Pages = BoxStream<'static, Vec<StoredRow>>;
 
-const REPLIES_REFUSED: &str = "idempotency keys were not restored, because that needs feature level 5 and an administrator. \
+const REPLIES_REFUSED: &str = "idempotency keys were not restored, because that needs an administrator. \
     Don't retry writes from before the restore";
 const REPLIES_MISSING: &str = "the archive has no idempotency keys, so those of the restored keys were deleted. \
     Don't retry writes from before the backup";
@@ -59,7 +59,7 @@ pub struct RestoreReport {
 /// The input of step 3.
 struct Passes {
     selected: Vec<Pages>,
-    /// A second read of the archive, for its remnants. It is `None` below feature level 5, and for a user who isn't an administrator.
+    /// A second read of the archive, for its remnants. It is `None` for a user who isn't an administrator.
     for_remnants: Option<Pages>,
 }
 
@@ -99,7 +99,7 @@ impl Kvs {
     /// another cluster's whole archive also [replaces the users](RestoreOptions::replace_users).
     ///
     /// With [`replace`](RestoreOptions::replace), the selected keys are deleted first. A cluster then refuses all other writes
-    /// until the restore has finished. From feature level 5 on, it also refuses reads of the selected keys.
+    /// until the restore has finished, and reads of the selected keys.
     /// An embedded store doesn't block other tasks, so stop their writes first.
     ///
     /// ```
@@ -327,8 +327,8 @@ impl Kvs {
                 let _loading = entities.loading().await;
                 // Loaded hashes bypass the change log. Delete its subscriptions, both the existing and the loaded ones,
                 // so that the indexes of hashes are rebuilt.
-                let (rows, followers) = (store.rows(RowKind::Entity), ledger::name(0));
-                let followers = Key::new(&*followers, ledger::FOLLOWERS);
+                let (rows, followers) = (store.rows(RowKind::Entity), changelog::name(0));
+                let followers = Key::new(&*followers, changelog::FOLLOWERS);
                 rows.delete(&followers).await?;
                 let loaded = load_embedded(store, pages).await?;
                 rows.delete(&followers).await?;

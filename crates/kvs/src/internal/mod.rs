@@ -33,7 +33,7 @@ pub use kvs_core::internal::binary;
 pub use kvs_core::internal::simulated::Safeguard;
 pub use kvs_core::internal::staging::{FENCED, FenceWait};
 pub use kvs_core::internal::{
-    IMPORT_JOB, IMPORT_PREFIX, PULL_JOB, RunRef, RunState, run_of_partition,
+    IMPORT_JOB, IMPORT_PREFIX, PROTOCOL, PULL_JOB, RunRef, RunState, run_of_partition,
 };
 pub use kvs_feed::FeedCommand;
 pub use kvs_feed::timeline::{TimelineCommand, redact_marker};

@@ -7,7 +7,7 @@ use kvs_core::codec::Raw;
 use kvs_core::{Database, Result, Value};
 use kvs_macros::boxed;
 
-use crate::cluster::{DatabaseState, Level};
+use crate::cluster::DatabaseState;
 use crate::kvs::Kvs;
 
 /// The position of the [`Access`] among the bits of the notifications.
@@ -58,7 +58,7 @@ impl StoredSettings {
         Self::decode(register.get().await?.as_ref())
     }
 
-    /// Returns the state of database 0. An older release changes the other settings without updating `access`.
+    /// Returns the state of database 0. A move that an earlier release has stored may lack `access`.
     pub fn state(self) -> DatabaseState {
         let RedisSettings { database: to, phase, .. } = self.ports;
         if self.access == Access::Open || to.is_zero() {
@@ -77,10 +77,10 @@ pub fn of(kvs: &Kvs, database: Database) -> DatabaseState {
     layout.map(|it| it.states().of(database)).unwrap_or_default()
 }
 
-/// Gives database 0 the state that the stored settings have. Does nothing below feature level 5.
+/// Gives database 0 the state that the stored settings have.
 #[boxed]
 pub async fn apply_stored(kvs: &Kvs) -> Result<()> {
-    let Some(node) = kvs.node().filter(|node| node.has_level(Level::V5)) else { return Ok(()) };
+    let Some(node) = kvs.node() else { return Ok(()) };
     // The layout is read first, so the change fails if another node has applied newer settings.
     while let Some(seen) = node.layout() {
         let current = seen.states().of(Database::ZERO);

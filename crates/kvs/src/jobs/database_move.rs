@@ -7,8 +7,7 @@
 //! | moving | moving | The keys move. The ports pull those that they need first. |
 //! | moving | moved | The layout opens the target. |
 //!
-//! Each step finishes with a compare-and-set of the [`StoredSettings`], and can be repeated, even by two nodes at once. Below
-//! feature level 5 the access stays open, and a node of an older release may run the steps too.
+//! Each step finishes with a compare-and-set of the [`StoredSettings`], and can be repeated, even by two nodes at once.
 
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt};
@@ -21,7 +20,6 @@ use kvs_macros::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::singleton::{AttemptError, Singleton, Status};
-use crate::cluster::Level;
 use crate::internal::states::{self, Access, StoredSettings};
 use crate::kvs::Kvs;
 
@@ -83,7 +81,6 @@ impl Mover {
         let kvs = &self.task.kvs;
         let stored = StoredSettings::read(kvs).await?;
         let RedisSettings { database, phase, .. } = stored.ports;
-        let has_states = kvs.node().is_some_and(|node| node.has_level(Level::V5));
         if stored.access != Access::Open {
             self.enforce_access().await?;
         }
@@ -95,16 +92,12 @@ impl Mover {
                 (next.ports.database, next.ports.phase) = (Database::ZERO, MovePhase::Idle);
             }
             // This includes a move that began before an upgrade.
-            (_, Access::Open) if has_states => next.access = Access::Moving,
+            (_, Access::Open) => next.access = Access::Moving,
             (MovePhase::Draining, _) => next.ports.phase = MovePhase::Moving,
             (MovePhase::Moving, Access::Moved) => next.ports.phase = MovePhase::Idle,
-            (MovePhase::Moving, _) if has_states => {
+            (MovePhase::Moving, _) => {
                 self.move_keys(&for_job(&kvs.entities().database(database), MOVE_JOB)).await?;
                 next.access = Access::Moved;
-            }
-            (MovePhase::Moving, _) => {
-                self.move_keys(&kvs.entities().database(database)).await?;
-                next.ports.phase = MovePhase::Idle;
             }
         }
         if next != stored {
@@ -157,10 +150,6 @@ impl Mover {
         if let Some(replies) = StoredReplies::of(source).await? {
             let keys = replies.names(Vec::new()).map_ok(|(_, it)| it.name).boxed();
             self.port.pull(target, keys).await?;
-        } else {
-            tracing::warn!(
-                "idempotency keys don't move below feature level 5; don't retry earlier writes"
-            );
         }
         tracing::info!(database = %target.selected(), "moved the keys of database 0");
         Ok(())

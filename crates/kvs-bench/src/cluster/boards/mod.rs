@@ -38,12 +38,6 @@ pub(crate) struct Settings {
     /// Also measures ranks among tied scores.
     #[arg(long)]
     ties: bool,
-    /// Accepted for compatibility: `--members` applies to three nodes too.
-    #[arg(long = "cluster-members", hide = true)]
-    _cluster_members: Option<u64>,
-    /// Accepted for compatibility.
-    #[arg(long = "quick", hide = true)]
-    _quick: bool,
     #[command(flatten)]
     options: Options,
 }

@@ -28,7 +28,7 @@ pub(crate) struct Options {
     #[arg(long, value_delimiter = ',')]
     columns: Vec<Column>,
     /// The `kvs` binary to measure. Default: the one next to this binary.
-    #[arg(long, alias = "program", value_name = "PATH")]
+    #[arg(long, value_name = "PATH")]
     kvs: Option<PathBuf>,
     /// The `kvs` binary of the baseline columns.
     #[arg(long, value_name = "PATH")]

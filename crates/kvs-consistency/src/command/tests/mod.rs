@@ -1,8 +1,8 @@
 //! Tests of the wire format of commands.
 
-mod level_3;
-mod level_4;
-mod level_5;
+mod additions;
+mod collections;
+mod leagues;
 
 use std::ops::Bound;
 use std::time::Duration;
@@ -568,7 +568,7 @@ fn stream_fixture() -> [(Command, Vec<u8>); 25] {
     commands.map(|(command, bytes)| (Command::Stream(command), [&[1, 25], bytes].concat()))
 }
 
-/// The feed commands of feature level 2.
+/// The commands for a feed's keys, edits and retention.
 fn feed_fixture() -> [(Command, Vec<u8>); 12] {
     let (entry, key) = (|| Bytes(vec![1, 1, 7]), || "k".to_owned());
     let retention = Retention::default().max_entries(3).max_age(std::time::Duration::from_secs(9));

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::submit::encode;
-use super::{Board, Result, if_supported};
+use super::{Board, Result};
 use crate::executor::Paging;
 use crate::registry::{Command, Failure};
 
@@ -158,11 +158,7 @@ where
         period: Period,
         tiers: Vec<(OrderedBytes, u32)>,
     ) -> Result<()> {
-        let command = BoardCommand::RestoreTiersIn { period, tiers: tiers.clone() };
-        match if_supported(self.run(command).await)? {
-            Some(()) => Ok(()),
-            None => self.restore_tiers(tiers).await,
-        }
+        self.run(BoardCommand::RestoreTiersIn { period, tiers }).await
     }
 
     /// Restores a league's earlier rules, before all entries.

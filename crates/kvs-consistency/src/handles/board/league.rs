@@ -68,7 +68,7 @@ where
     }
 
     /// Puts a member into a tier now, and returns the tier that it had. If the member has already played in the open period, it
-    /// takes the next free seat of the new tier, and keeps its score. Needs feature level 4.
+    /// takes the next free seat of the new tier, and keeps its score.
     ///
     /// ```
     /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};

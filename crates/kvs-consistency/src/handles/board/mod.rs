@@ -15,7 +15,6 @@ use kvs_core::Value;
 use kvs_core::codec::Json;
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
-use kvs_core::entity::operation::Operation;
 use kvs_sort::board::{
     BoardCommand, BoardError, BoardInfo, BoardRefusal, Closing, Column, Number, Period, PeriodInfo,
     RankStyle, Rules, Score, TYPE, closings_feed,
@@ -28,7 +27,7 @@ use super::Feed;
 use super::macros::handle;
 use crate::executor::{Entity, Executor};
 use crate::outbox;
-use crate::registry::{Command, DataType, Failure, may_be_unsupported};
+use crate::registry::{Command, DataType, Failure};
 pub use many::{BoardUpdate, Boards};
 pub use memberships::{Membership, Memberships};
 pub use submit::Submit;
@@ -146,7 +145,7 @@ where
         Ok(Some(info))
     }
 
-    /// Reads a league a second time, with the query of feature level 4 that includes its history.
+    /// Reads a league a second time, with the query that includes its history.
     async fn describe(&self) -> Result<((Vec<u64>, BoardInfo), LeagueHistory)> {
         let (revisions, info): (_, BoardInfo) =
             self.query(|is_after_roll| BoardCommand::Describe { is_after_roll }).await?;
@@ -155,10 +154,8 @@ where
             query: LeagueQuery::History,
             is_after_roll,
         };
-        if info.rules.league_rules().is_some()
-            && let Some(described) = if_supported(self.query(history).await)?
-        {
-            return Ok(described);
+        if info.rules.league_rules().is_some() {
+            return self.query(history).await;
         }
         Ok(((revisions, info), LeagueHistory::default()))
     }
@@ -263,11 +260,7 @@ where
 
     pub(super) async fn run<A: Value>(&self, command: BoardCommand) -> Result<A> {
         let entity = self.entity.clone().of_members::<M>();
-        let since = command.since();
-        entity
-            .run(Command::Board(command))
-            .await
-            .map_err(|failure| self.error(failure.explained(since)))
+        entity.run(Command::Board(command)).await.map_err(|failure| self.error(failure))
     }
 
     /// Returns a handle without the command id and the idempotency key, for the later steps of a call.
@@ -312,13 +305,5 @@ where
             name: String::from_utf8_lossy(self.entity.name()).into_owned(),
             reason,
         }
-    }
-}
-
-/// Returns `None` if a command of feature level 4 may have failed because the ring is below that level.
-fn if_supported<T>(result: Result<T>) -> Result<Option<T>> {
-    match result {
-        Err(BoardError::Dba(error)) if may_be_unsupported(&error) => Ok(None),
-        result => result.map(Some),
     }
 }

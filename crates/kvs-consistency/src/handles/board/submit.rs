@@ -1,16 +1,13 @@
 //! Submitting scores to a declared board.
 
 use futures_util::future::BoxFuture;
-use kvs_core::DbaError;
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
-use kvs_sort::board::{
-    BoardCommand, BoardError, Mode, PeriodInfo, Score, Submission, Submitted, Updated,
-};
+use kvs_sort::board::{BoardCommand, Mode, PeriodInfo, Score, Submission, Submitted, Updated};
 use kvs_sort::internal::WithDisplaced;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Board, Result, if_supported};
+use super::{Board, Result};
 use crate::registry::{Command, Failure};
 
 /// One member's submit. Await it to send it; see [`Board`] for an example.
@@ -122,10 +119,9 @@ where
     ) -> Result<Vec<Submitted<S>>> {
         let (period, ranks) = (self.period, self.ranks);
         let may_displace = mode == Mode::Best && submissions.iter().any(|it| it.data.is_some());
-        let replies: Vec<Submitted> = if may_displace
-            && let Some(replies) = Box::pin(self.send_best(submissions.clone())).await?
-        {
-            replies
+        let replies: Vec<Submitted> = if may_displace {
+            let command = BoardCommand::SubmitBest { period, ranks, submissions };
+            Box::pin(self.write::<WithDisplaced>(command)).await?.into_results()
         } else {
             self.write(BoardCommand::Submit { period, mode, ranks, submissions }).await?
         };
@@ -136,19 +132,6 @@ where
             .await?;
         }
         replies.into_iter().map(|reply| Ok(reply.decode()?)).collect()
-    }
-
-    /// Submits with the command that returns displaced data. Returns `None` if the older command is needed.
-    async fn send_best(
-        &self,
-        submissions: Vec<Submission<OrderedBytes>>,
-    ) -> Result<Option<Vec<Submitted>>> {
-        let (period, ranks) = (self.period, self.ranks);
-        match self.write(BoardCommand::SubmitBest { period, ranks, submissions }).await {
-            // The first attempt may have run before the feature level was raised.
-            Err(BoardError::Dba(DbaError::CommandReused { .. })) => Ok(None),
-            reply => if_supported(reply.map(WithDisplaced::into_results)),
-        }
     }
 
     /// Makes the transaction conflict if it would commit a submit in other periods than these.

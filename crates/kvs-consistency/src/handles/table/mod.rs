@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 
 use super::macros::handle;
 use crate::executor::{Entity, Executor};
-use crate::registry::{Command, may_be_unsupported};
+use crate::registry::Command;
 pub use query::{TableQuery, TableRow};
 
 impl Executor {
@@ -225,7 +225,7 @@ where
         this.run(TableCommand::DeclareColumns { types: types.clone() }).await
     }
 
-    /// Returns the fields of each index that was created below feature level 5. Such an index rounds integers beyond 64 bits, and
+    /// Returns the fields of each index that was created before release 0.1.3. Such an index rounds integers beyond 64 bits, and
     /// skips the lists of an untyped table. To fix that, [drop](Self::drop_index) the index and declare it again.
     ///
     /// ```
@@ -242,14 +242,11 @@ where
     /// ```
     pub async fn outdated_indexes(&self) -> Result<Vec<Vec<String>>, TableError> {
         let this = Self::new(self.entity.without_command());
-        match if_supported(this.run(TableCommand::OutdatedIndexes).await)? {
-            Some(outdated) => Ok(outdated),
-            None => Ok(this.info().await?.indexes.into_iter().map(|index| index.fields).collect()),
-        }
+        this.run(TableCommand::OutdatedIndexes).await
     }
 
     /// Returns `7` for `"7"` if [both name one record](Self::declare_columns), and otherwise `key`. Front ends put records with this
-    /// key, so that a new record is in numeric order. Below feature level 5, it always returns `key`.
+    /// key, so that a new record is in numeric order.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -268,8 +265,7 @@ where
     /// ```
     pub async fn canonical_key(&self, key: &K) -> Result<K, TableError> {
         let (this, key) = (Self::new(self.entity.without_command()), TableKey::new(key)?);
-        let canonical = this.run(TableCommand::CanonicalKey { key: key.clone() }).await;
-        Ok(if_supported(canonical)?.unwrap_or(key).decode()?)
+        Ok(this.run::<TableKey>(TableCommand::CanonicalKey { key }).await?.decode()?)
     }
 
     /// Returns the number of records.
@@ -342,25 +338,8 @@ where
     }
 }
 
-/// Runs a command, or its fallback if the ring is below feature level 5.
-async fn run<A: Value>(entity: &Entity, mut command: TableCommand) -> Result<A, TableError> {
-    loop {
-        let fallback = command.fallback();
-        let result = entity.run(Command::Table(command)).await.map_err(TableError::from);
-        match fallback {
-            Some(older) if is_unsupported(&result) => command = older,
-            _ => return result,
-        }
-    }
-}
-
-/// Returns whether a command of feature level 5 may have failed because the ring is below that level.
-fn is_unsupported<T>(result: &Result<T, TableError>) -> bool {
-    matches!(result, Err(TableError::Dba(error)) if may_be_unsupported(error))
-}
-
-fn if_supported<T>(result: Result<T, TableError>) -> Result<Option<T>, TableError> {
-    if is_unsupported(&result) { Ok(None) } else { result.map(Some) }
+async fn run<A: Value>(entity: &Entity, command: TableCommand) -> Result<A, TableError> {
+    Ok(entity.run(Command::Table(command)).await?)
 }
 
 /// Returns a record's stored bytes.

@@ -12,7 +12,7 @@ use kvs_sort::table::{Find, FoundRecords, TableCommand, TableError, TableKey};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{decode, is_unsupported, run};
+use super::{decode, run};
 use crate::executor::{Entity, Paging};
 use crate::registry::Command;
 
@@ -89,7 +89,7 @@ where
     }
 
     /// Lets each integer beyond 64 bits in an index query also match as a string of its digits, which is how imports store it.
-    /// Numbers sort before strings. Below feature level 5, only the strings match.
+    /// Numbers sort before strings.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -155,20 +155,12 @@ where
             let entity = entity.clone();
             Box::pin(async move {
                 let find = find?.limit(paging.items());
-                let mut command = TableCommand::find(find.clone(), or_digits);
+                let query = Command::Table(TableCommand::find(find.clone(), or_digits));
                 let is_last =
                     |page: &FoundRecords| page.next.is_none() || page.records.len() >= left;
-                let page: FoundRecords = loop {
-                    let (fallback, query) = (command.fallback(), Command::Table(command));
-                    let page = match entity.rows() {
-                        Some(_) => entity.run(query).await,
-                        None => paging.read(&entity, query, is_last).await,
-                    };
-                    let page = page.map_err(TableError::from);
-                    match fallback {
-                        Some(older) if is_unsupported(&page) => command = older,
-                        _ => break page?,
-                    }
+                let page: FoundRecords = match entity.rows() {
+                    Some(_) => entity.run(query).await?,
+                    None => paging.read(&entity, query, is_last).await?,
                 };
                 let more = left.saturating_sub(page.records.len());
                 let next = page.next.filter(|_| more > 0);

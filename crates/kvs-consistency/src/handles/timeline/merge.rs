@@ -259,7 +259,7 @@ impl<T: Value> Merge<T> {
             .into_iter()
             .map(|(feed, query)| {
                 let (name, query) = (self.name(feed), Command::Feed(query));
-                let claim = claim_for(claim, &query, &self.executor, &name);
+                let claim = claim_for(claim, &query);
                 (feed, (name, query.with_claim(claim)))
             })
             .unzip();

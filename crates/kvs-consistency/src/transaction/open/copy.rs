@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::capability::Usage;
 use kvs_core::entity::operation::{Context, LifecycleStep};
-use kvs_core::entity::{Rows, Scope, header, lifecycle, whole};
+use kvs_core::entity::{Rows, Scope, dump, header, lifecycle};
 use kvs_core::env::Env;
 use kvs_core::internal::staging;
 use kvs_core::limits::{at_most, transaction_ops_max};
@@ -48,7 +48,7 @@ impl Open {
         let source = Rows::new(self.scope(name)?, name);
         let Some(header) = source.header().await? else { return Ok(Vec::new()) };
         let Some(layout) = DataType::layout_of(&header::kind(&header)?) else {
-            let copy = whole::copied(source.dba(), name).await?.unwrap_or_default();
+            let copy = dump::copied(source.dba(), name).await?.unwrap_or_default();
             check_bytes(copy.bytes())?;
             let rows = copy.ops().iter().filter_map(|op| Some((op.clustering(), op.value()?)));
             return Ok(rows.map(|(key, value)| (bytes(key), bytes(value))).collect());
@@ -123,8 +123,8 @@ impl Open {
         match DataType::layout_of(&header::kind(&header)?) {
             Some(layout) => lifecycle::copy(&source_rows, &header, layout, &rows).await?,
             None => {
-                copy.add(whole::removed(&*target, to).await?);
-                copy.add(whole::copied(&*source, from).await?.unwrap_or_default());
+                copy.add(dump::removed(&*target, to).await?);
+                copy.add(dump::copied(&*source, from).await?.unwrap_or_default());
             }
         }
         after_copy(copy.clone(), to, env).await?;
@@ -150,7 +150,7 @@ impl Open {
         let (removal, rows) = Rows::new(source.clone(), name).buffered();
         match kind.as_deref().and_then(DataType::layout_of) {
             Some(_) => lifecycle::delete(&rows).await?,
-            None => removal.add(whole::removed(&*source, name).await?),
+            None => removal.add(dump::removed(&*source, name).await?),
         }
         self.logged.insert(name.clone());
         self.record(name, "g:rename_from");

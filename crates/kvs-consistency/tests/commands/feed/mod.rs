@@ -36,7 +36,7 @@ impl Fixture {
         Self { feed: kvs.feed("f"), kvs, store, env, clock }
     }
 
-    /// Returns a handle that writes the format of feature level 1.
+    /// Returns a handle that writes version 1 of the format.
     fn old_feed(&self) -> kvs_feed::Feed<u64> {
         kvs_feed::Feed::new(self.store.rows(), "f")
     }

@@ -287,7 +287,7 @@ impl RocksDb {
 
     fn enable_blob_files(&self) {
         if let Some(db) = self.database.writable()
-            && let Err(EngineError::Failed { source, .. }) = self.database.blobs.enable(self, db)
+            && let Err(EngineError::Failed { source, .. }) = self.database.blobs.enable(db)
         {
             tracing::warn!(error = %source, "can't turn on RocksDB's blob files; will retry");
         }
@@ -517,10 +517,6 @@ impl Engine for RocksDb {
 
     fn flush(&self) -> EngineResult<()> {
         self.flush_all()
-    }
-
-    fn allow_blob_files(&self) {
-        self.database.blobs.allow();
     }
 
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {

@@ -1,10 +1,9 @@
-//! Feature levels, buckets and remote transactions.
+//! Buckets, the states of databases, and remote transactions.
 
 use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::entity::operation::Since;
 use crate::entity::turn::{Begun, Turn};
 use crate::error::Result;
 use crate::options::CallOptions;
@@ -50,15 +49,6 @@ pub enum Usage {
 /// except for flushes and for transactions that span several calls.
 #[async_trait]
 pub trait Cluster: Send + Sync {
-    /// Returns whether the cluster is at feature level 2 or higher, as every serving ring is.
-    #[deprecated(since = "0.1.2", note = "every serving ring has feature level 3")]
-    fn is_upgraded(&self) -> bool {
-        true
-    }
-
-    /// Returns whether the owner of the entity `name` can run commands that were added in `since`.
-    fn supports(&self, name: &[u8], since: Since) -> bool;
-
     /// Returns whether the database of `name` admits every [`Usage::Command`]. It is cheap enough to call for each command.
     fn is_open(&self, _name: &[u8]) -> bool {
         true

@@ -21,17 +21,16 @@
 //! # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 //! ```
 
-// `entity` must not re-export these traits. `EntityStore` has deprecated methods of the same names, so a glob import would
-// make calls on a concrete store ambiguous.
-
 mod catalog;
 mod change_logs;
 mod cluster;
+mod fallback;
 mod snapshots;
 mod transactions;
 
 pub use catalog::Catalog;
 pub use change_logs::ChangeLogs;
 pub use cluster::{Cluster, Usage};
+pub use fallback::CapabilityRef;
 pub use snapshots::Snapshots;
 pub use transactions::Transactions;

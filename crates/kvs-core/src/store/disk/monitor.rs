@@ -295,10 +295,6 @@ impl Engine for Monitor {
         self.ask(|engine| engine.hangs(io))
     }
 
-    fn allow_blob_files(&self) {
-        self.ask(|engine| engine.allow_blob_files());
-    }
-
     fn working_bytes(&self) -> u64 {
         self.ask(|engine| engine.working_bytes())
     }

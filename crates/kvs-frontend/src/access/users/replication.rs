@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use kvs::cluster::Level;
+use kvs::cluster::Format;
 use kvs::env::{Background, blocking};
 use kvs::internal::{Service, SharedRegister, USERS};
 use kvs::{DbaError, Kvs, Raw, Register};
@@ -249,11 +249,11 @@ impl Follower {
         false
     }
 
-    /// Serves an empty list if the data directory is from feature level 1, which has no users and so saves no copy. Returns
+    /// Serves an empty list if the data directory has the first format, which has no users and so saves no copy. Returns
     /// whether it did. Otherwise nobody could log in to repair such a ring while it has no quorum.
     async fn assume_no_users(&self) -> bool {
         let mut copy = self.users.0.copy.lock().await;
-        self.kvs.node().is_some_and(|node| node.stored_level() == Some(Level::BASE))
+        self.kvs.node().is_some_and(|node| node.stored_format() == Some(Format::FIRST))
             && copy.bytes.is_none()
             && self.users.install(&mut copy, BLANK.to_vec()).await.is_ok()
     }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use kvs::DbaError;
-use kvs::cluster::Level;
 use kvs::internal::Service;
 use kvs_macros::boxed;
 
@@ -29,11 +28,6 @@ pub enum RequestError {
         "this cluster takes no scheduled backups while its writes are stopped; ask its successor, or use `kvs dump save`"
     )]
     WritesStopped,
-    /// A node of an older release would drop the request. Nothing changed.
-    #[error(
-        "a backup on request needs feature level 5; run `kvs ring upgrade`, or use `kvs dump save`"
-    )]
-    Level,
     /// The state could not be changed. It is safe to repeat the request.
     #[error(transparent)]
     Store(#[from] DbaError),
@@ -49,9 +43,6 @@ impl Backups {
         }
         if self.is_standby() {
             return Err(RequestError::Standby);
-        }
-        if self.kvs.node().is_some_and(|node| !node.has_level(Level::V5)) {
-            return Err(RequestError::Level);
         }
         if self.schedule.is_none() && !self.has_scheduling_peer().await {
             return Err(RequestError::NoSchedule);

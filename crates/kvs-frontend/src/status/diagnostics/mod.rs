@@ -66,7 +66,7 @@ impl Diagnostics {
             name: reply.name,
             id: reply.id.map(|id| id.to_string()).unwrap_or_default(),
             state: reply.value.as_ref().err().copied().unwrap_or(NodeState::Up),
-            version: reply.id.and_then(|id| releases.get(&id)).map(|it| it.version.clone()),
+            version: reply.id.and_then(|id| releases.get(&id)).cloned(),
             stats: reply.value.ok(),
         });
         reports.collect()

@@ -4,6 +4,7 @@ pub(super) mod client;
 mod filter;
 mod tracking;
 
+use kvs::internal::PROTOCOL;
 use kvs_frontend::access::users::{Credentials, DEFAULT};
 
 use crate::call::Flag::*;
@@ -208,6 +209,24 @@ fn find_credentials(request: &[Vec<u8>]) -> Option<usize> {
     Some(option + usize::from(is(request.get(option)?, "AUTH")))
 }
 
+/// `RING.PROTOCOL version`
+fn node_protocol(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+    client.has_node_protocol = request.get(1).is_some_and(|it| is(it, &PROTOCOL.to_string()));
+    if !client.has_node_protocol {
+        return Err(other_node_protocol());
+    }
+    client.reply.simple("OK");
+    Ok(())
+}
+
+/// Returns the refusal of a client whose encoded requests this node could misread.
+pub(crate) fn other_node_protocol() -> ErrorReply {
+    ErrorReply::new(format!(
+        "ERR this client doesn't have node protocol {PROTOCOL}; nothing was changed. Use the Rust client or the command line of \
+         the cluster's release"
+    ))
+}
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "connection",
@@ -231,6 +250,8 @@ pub(crate) const COMMANDS: Group = Group {
             &[Loading, Stale, Fast, ConnectionState], &[], Handler::Sync(readwrite)).needs(Needs::Login),
         Command::new("RESET", 1, "", "Resets the connection to its initial state.",
             &[NoScript, Loading, Stale, Fast, NoAuth, NotQueued, ConnectionState, WhileSubscribed, EndsMulti], &[], Handler::Sync(reset)).needs(Needs::Login),
+        Command::new("RING.PROTOCOL", 2, "version", "Confirms that a Rust client has this node's protocol, before it sends encoded requests.",
+            &[NoScript, NoMulti, Loading, Stale, Fast, NoAuth, ConnectionState], &[], Handler::Sync(node_protocol)).needs(Needs::Login),
         Command::new("SELECT", 2, "index", "Selects one of the databases 0 to 15.",
             &[Loading, Stale, Fast, ConnectionState], &[], Handler::Sync(select)).needs(Needs::Login),
     ],

@@ -3,7 +3,6 @@
 use std::slice;
 use std::time::Duration;
 
-use kvs::cluster::Level;
 use kvs::entities::Executor;
 use kvs::{CallOptions, DbaError, End, List};
 
@@ -173,23 +172,13 @@ impl Pop for Move {
 /// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`, `RPOPLPUSH source destination`, and their blocking forms
 async fn move_or_wait(call: &mut Call, request: Request) -> CommandResult {
     let (movement, source, timeout) = Move::parse(request)?;
-    let mut reply = None;
-    let names = || [&source, &movement.destination].map(|key| call.database.qualify(key));
-    if call.server.kvs.node().is_some_and(|node| !node.has_level(Level::V5))
-        && call.server.spans_buckets(names())
-    {
-        // The keys get their `CROSSSLOT` now, and not when an element arrives.
-        reply = movement.pop(call, &source, call.options()).await?;
-    }
-    if reply.is_none() {
-        reply = match timeout {
-            None => pop::one(call, &source, &movement).await?,
-            Some(timeout) => {
-                let keys = slice::from_ref(&source);
-                pop::blocking(call, keys, timeout, &movement).await?.map(|(_, reply)| reply)
-            }
-        };
-    }
+    let reply = match timeout {
+        None => pop::one(call, &source, &movement).await?,
+        Some(timeout) => {
+            let keys = slice::from_ref(&source);
+            pop::blocking(call, keys, timeout, &movement).await?.map(|(_, reply)| reply)
+        }
+    };
     match (reply, timeout) {
         (Some(reply), _) => call.reply.append_response(reply),
         (None, None) => call.reply.null(),

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
-use kvs::cluster::{DatabaseState, Level};
+use kvs::cluster::DatabaseState;
 use kvs::entities::{Bytes, IdempotentRequest};
 use kvs::internal::{IMPORT_JOB, for_job, states};
 use kvs::{CallOptions, Database, DbaError, Expiry, ExpiryCondition, Raw, Value};
@@ -131,7 +131,7 @@ impl Replay<'_> {
                 let databases = BTreeSet::from_iter(writes.iter().map(|write| write.database));
                 let is_open =
                     databases.into_iter().any(|it| states::of(kvs, it) == DatabaseState::Open);
-                if is_open && has_states(self.call) && is_current(kvs, self.epoch).await? {
+                if is_open && kvs.node().is_some() && is_current(kvs, self.epoch).await? {
                     // A promoted standby has no checkpoints, and its clients must keep writing.
                     let number = buckets.checkpoint(buckets.of_database(Database::ZERO));
                     if Checkpoint::read(self.call, number).await?.is_some() {
@@ -310,10 +310,6 @@ impl Replay<'_> {
                 return Err(ErrorReply::unknown(error.cause()).into());
             }
             Err(error) if is_temporary(&error) => Err(error.into()),
-            Err(error) if error.code() == ErrorCode::CrossSlot => self.refuse(
-                write,
-                "its keys are in different buckets, which needs feature level 5; run `kvs ring upgrade`, or import with --db 1",
-            ),
             Err(error) => self.refuse(write, error.text()),
         };
         let position = write.position.filter(|_| result.is_ok()).unwrap_or(before.position);
@@ -383,7 +379,7 @@ async fn commit(
 /// Runs a write, in the transaction of `outer` if it has one.
 async fn execute(outer: &Call, write: &protocol::Write, checkpoint: u32) -> CommandResult {
     let mut call = outer.nested(Origin::Import, write.database, Protocol::Resp2);
-    if call.transaction.is_none() && has_states(&call) {
+    if call.transaction.is_none() && call.server.kvs.node().is_some() {
         let executor = for_job(call.entities(), IMPORT_JOB);
         call.job = Some(Box::new((Some(Checkpoint::name(checkpoint)), executor)));
     }
@@ -425,11 +421,6 @@ fn admit(call: &Call, write: &protocol::Write) -> Result<(&'static Command, Requ
     Ok((sender.admit(&request)?, request))
 }
 
-/// Returns whether the store is a ring whose databases have states.
-fn has_states(call: &Call) -> bool {
-    call.server.kvs.node().is_some_and(|node| node.has_level(Level::V5))
-}
-
 fn is_temporary(error: &ErrorReply) -> bool {
     matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Unknown)
 }
@@ -439,7 +430,7 @@ pub(crate) const COMMANDS: Group = Group {
     name: "generic",
     commands: &[
         Command::new(NAME, 2, "request", "Applies encoded writes from a Redis server that is being imported.",
-            &[Flag::Write, Flag::DenyOom, Flag::NoMulti, Flag::NoScript, Flag::OnlyDatabase0, Flag::TypedClient], &[],
+            &[Flag::Write, Flag::DenyOom, Flag::NoMulti, Flag::NoScript, Flag::OnlyDatabase0, Flag::TypedClient, Flag::Encoded], &[],
             run!(in_transaction: commit_on_owner, standalone: replay)).needs(Needs::Admin)
             .categories(Categories::NONE).audit(|_| Audit::Repeated("import")),
     ],

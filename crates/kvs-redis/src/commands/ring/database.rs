@@ -15,7 +15,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
-use kvs::cluster::{DatabaseState, Level};
+use kvs::cluster::DatabaseState;
 use kvs::entities::Executor;
 use kvs::env::{Background, Backoff};
 use kvs::internal::jobs::{MovePort, Mover};
@@ -84,7 +84,7 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
     // Once database 0 is open again, the undelivered closings of deleted boards would create a second feed there.
     let state = StoredSettings::read(&server.kvs).await?.state();
     if !moves
-        && server.kvs.node().is_some_and(|node| node.has_level(Level::V5))
+        && server.kvs.node().is_some()
         && let DatabaseState::Moved { to } = state
         && let Some(Undelivered { name, error }) =
             deliver_left_behind(server.kvs.entities(), to).await?

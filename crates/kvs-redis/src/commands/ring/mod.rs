@@ -60,12 +60,6 @@ async fn cancel(call: &mut Call, _request: Request) -> CommandResult {
     reply_ok(call, changed)
 }
 
-/// `RING.UPGRADE`
-async fn upgrade(call: &mut Call, _request: Request) -> CommandResult {
-    let changed = node(call)?.upgrade().await;
-    reply_ok(call, changed)
-}
-
 /// `RING.WRITES STOP id who`, `RING.WRITES KEEP id`, `RING.WRITES RESUME id`
 async fn writes(call: &mut Call, request: Request) -> CommandResult {
     let ([_, step, id], mut options) = args_and_options(request, "ring.writes")?;
@@ -312,7 +306,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("RING.RESETCLOCK", 1, "", "Lets the ring's time go back to that of the system clocks.",
             &[Admin, NoScript, NoMulti], &[], run!(reset_clock)),
         Command::new("RING.RESTORE", 2, "request", "Executes an encoded step of a restore that replaces the cluster's data.",
-            &[Write, Admin, NoScript, NoMulti, OnlyDatabase0, TypedClient], &[], run!(restore)).audit(audit_restore),
+            &[Write, Admin, NoScript, NoMulti, OnlyDatabase0, TypedClient, Encoded], &[], run!(restore)).audit(audit_restore),
         Command::new("RING.RESUME", -1, "[FORCE]",
             "Makes a primary accept writes again after a switch or a promotion. Returns 0 if its writes were not stopped.",
             &[Admin, NoScript, NoMulti], &[], run!(backups::resume)),
@@ -321,7 +315,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(scrub)).audit(audit_scrub),
         Command::new("RING.SNAPSHOT", -2, "TAKE|READ id cursor|KEEP id|RELEASE id",
             "Takes and reads a point-in-time snapshot for a backup.",
-            &[Write, Admin, NoMulti, OnlyDatabase0, TypedClient], &[], run!(snapshot)).audit(audit_backup),
+            &[Write, Admin, NoMulti, OnlyDatabase0, TypedClient, Encoded], &[], run!(snapshot)).audit(audit_backup),
         Command::new("RING.STATUS", 1, "", "Returns the state of the ring and its members, as JSON.",
             &[Loading, Stale, NoMulti, ReturnsText], &[], run!(status)).needs(Needs::Login),
         Command::new("RING.SWITCH", -2, "standby-id [PROMOTED]",
@@ -329,8 +323,6 @@ pub(crate) const COMMANDS: Group = Group {
             &[Admin, NoScript, NoMulti], &[], run!(backups::switch)),
         Command::new("RING.TRANSACTIONS", 1, "", "Returns the transactions that have locked keys for over a second, as JSON.",
             &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(transactions)),
-        Command::new("RING.UPGRADE", 1, "", "Raises the feature level after all nodes have been upgraded.",
-            &[Admin, NoScript, NoMulti], &[], run!(upgrade)),
         Command::new("RING.WRITES", -2, "STOP id client|KEEP id|RESUME id",
             "Blocks and unblocks all writes in the cluster during a backup.",
             &[Write, Admin, NoMulti, OnlyDatabase0, TypedClient], &[], run!(writes)).audit(audit_backup),

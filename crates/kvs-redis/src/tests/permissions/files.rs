@@ -21,7 +21,8 @@ struct Session(MultiplexedConnection);
 impl Session {
     async fn open(fixture: &Fixture, rules: &str) -> Self {
         fixture.set("app", rules);
-        Self(client(&format!("redis://app:pw@{}", fixture.listening.address())).await.unwrap())
+        let url = format!("redis://app:pw@{}", fixture.listening.address());
+        Self(with_node_protocol(client(&url).await.unwrap()).await)
     }
 
     /// Returns the reply or the error as text.

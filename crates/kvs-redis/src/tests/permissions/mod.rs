@@ -44,7 +44,7 @@ impl Fixture {
     }
 
     async fn admin(&self) -> Raw {
-        Raw::connect(&self.listening).await
+        Raw::connect(&self.listening).await.with_node_protocol().await
     }
 
     async fn log_in(&self, name: &str) -> Raw {

@@ -78,7 +78,8 @@ async fn no_command_reveals_the_unreadable_feeds_of_a_timeline() {
     }
     step.commit().await.unwrap();
 
-    let mut app = client(&format!("redis://app:pw@{}", fixture.listening.address())).await.unwrap();
+    let url = format!("redis://app:pw@{}", fixture.listening.address());
+    let mut app = with_node_protocol(client(&url).await.unwrap()).await;
     let (following, marker, rows) = (&[1, 24, 0][..], &[1, 24, 1][..], &[1, 17, 0, 0][..]);
     for query in [following, marker, rows] {
         let named = [b"\x01\x08app:home", &[query.len() as u8][..], query].concat();

@@ -8,7 +8,7 @@ use super::*;
 use crate::bucket_store::{Cursor, DirtyRecords, RecordSink, RecordState};
 use crate::hash::Bucket;
 use crate::layout::tests::third_joins;
-use crate::layout::{Collection, Level, Shipping, Stage};
+use crate::layout::{Collection, Shipping, Stage};
 use crate::replica::{DirtyKeys, Write};
 use crate::version::Dot;
 
@@ -109,14 +109,12 @@ fn state(key: &str, value: Option<&str>) -> RecordState {
 }
 
 #[tokio::test(start_paused = true)]
-async fn keys_are_dirty_only_while_the_ring_ships_at_level_5() {
+async fn keys_are_dirty_only_while_the_ring_ships() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
-    let old = shipping(&cluster.layout.clone().with_level(Level::V4), true);
-    cluster.enter(old.clone()).await;
     cluster.write_on(&[0, 1, 2], "a", Write::put("", "1")).await;
     assert_eq!(cluster.dirty_counts(), [0; 3]);
 
-    cluster.enter(old.upgraded(old.version(), Level::V5).unwrap()).await;
+    cluster.enter(shipping(&cluster.layout, true)).await;
     cluster.write_on(&[0, 1, 2], "a", Write::put("", "2")).await;
     cluster.rings[0].put(&Key::new(CHUNKS_PREFIX, "1"), Vec::new()).await.unwrap();
     assert_eq!(cluster.dirty_counts(), [1; 3]);

@@ -13,12 +13,11 @@ fn set(layout: &Layout, next: DatabaseStates, job: Option<u64>) -> Result<Layout
 }
 
 #[test]
-fn the_states_keep_their_bytes_and_need_level_5() {
-    let open = ring_of(1, 4, quorum("1,1,1")).with_level(Level::V5);
+fn the_states_keep_their_bytes() {
+    let open = ring_of(1, 4, quorum("1,1,1"));
     let next = open.states().with(Database::ZERO, DatabaseState::Moved { to: ONE });
-    assert!(set(&open.clone().with_level(Level::V4), next.clone(), None).is_err());
     let moved = set(&open, next, None).unwrap();
-    assert!(moved.encode().ends_with(&[5, 1, 1, 0, 2, 1, 0]));
+    assert!(moved.encode().ends_with(&[6, 1, 1, 0, 2, 1, 0]));
     assert_eq!(Layout::decode(&moved.encode()).unwrap(), moved);
 }
 
@@ -47,7 +46,7 @@ fn only_a_restore_uses_the_keys_that_it_loads() {
 
 #[test]
 fn a_move_that_is_over_changes_neither_keys_nor_states() {
-    let open = ring_of(1, 4, quorum("1,1,1")).with_level(Level::V5);
+    let open = ring_of(1, 4, quorum("1,1,1"));
     let next = open.states().with(Database::ZERO, DatabaseState::Moving { to: ONE });
     let change = StateChange { expected: open.states().clone(), next, job: None };
     let moving = open.with_states(&change).unwrap();
@@ -61,7 +60,7 @@ fn a_move_that_is_over_changes_neither_keys_nor_states() {
 
 #[test]
 fn a_client_is_sent_to_the_target_only_after_the_move() {
-    let open = ring_of(1, 4, quorum("1,1,1")).with_level(Level::V5);
+    let open = ring_of(1, 4, quorum("1,1,1"));
     let usage = Usage::Command { uses_value: true, uses_key: false, changes_redis_key: false };
     let refusal = |state| {
         let layout = set(&open, open.states().with(Database::ZERO, state), None).unwrap();

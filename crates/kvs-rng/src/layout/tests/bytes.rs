@@ -21,7 +21,7 @@ fn tiny() -> Layout {
     let hashing = Hashing::new(32, 4).unwrap().without_groups();
     let cluster = ClusterId::from_bytes([9; 16]);
     let layout = Layout::found(cluster, "tiny", hashing, 8, quorum("2,2,1"), first).unwrap();
-    let layout = layout.with_level(Level::BASE);
+    let layout = layout.with_format(Format::FIRST);
     let layout = layout.apply(&Change::Join(member(2, "b", 100))).unwrap();
     let layout = layout.apply(&Change::Join(member(3, "b", 200))).unwrap();
     let third = Member { address: "[::1]:4343".parse().unwrap(), ..member(3, "b", 200) };
@@ -39,21 +39,21 @@ fn old_bytes_are_read() {
     assert_eq!(tiny().digest(), xxhash_rust::xxh3::xxh3_64(&bytes));
 }
 
-/// Flag 2^19 in the number of virtual nodes announces the level, which is the last field.
+/// Flag 2^19 in the number of virtual nodes announces the format, which is the last field.
 #[test]
-fn the_level_keeps_its_bytes() {
-    let (old, new) = (tiny().encode(), tiny().with_level(Level::V2).encode());
+fn the_format_keeps_its_bytes() {
+    let (old, new) = (tiny().encode(), tiny().with_format(Format(2)).encode());
     let flag = old.iter().zip(&new).position(|(old, new)| old != new).unwrap();
     assert_eq!(new, [&old[..flag], &[0x88, 0x80, 0x20], &old[flag + 1..], &[2]].concat());
-    assert_eq!(Layout::decode(&new).unwrap().level(), Level::V2);
-    let with_level = |level| Layout::decode(&[&new[..new.len() - 1], &[level]].concat());
-    assert!(with_level(0).is_err() && with_level(1).is_err());
-    assert!(with_level(100).unwrap_err().to_string().contains("run a newer release"));
+    assert_eq!(Layout::decode(&new).unwrap().format(), Format(2));
+    let with_format = |format| Layout::decode(&[&new[..new.len() - 1], &[format]].concat());
+    assert!(with_format(0).is_err() && with_format(1).is_err());
+    assert!(with_format(100).unwrap_err().to_string().contains("run a newer release"));
 }
 
-/// Flag 2^20 announces the state of log shipping, which follows the level.
+/// Flag 2^20 announces the state of log shipping, which follows the format.
 #[test]
-fn the_state_of_log_shipping_keeps_its_bytes_and_needs_level_4() {
+fn the_state_of_log_shipping_keeps_its_bytes() {
     let off = crate::layout::Shipping::default();
     let standby = crate::layout::Shipping {
         chain: 5,
@@ -61,8 +61,7 @@ fn the_state_of_log_shipping_keeps_its_bytes_and_needs_level_4() {
         standby_writer: Some(7),
         source: vec![9],
     };
-    assert!(tiny().with_level(Level::V3).with_shipping(&off, &standby).is_err());
-    let layout = tiny().with_level(Level::V4).with_shipping(&off, &standby).unwrap();
+    let layout = tiny().with_format(Format(4)).with_shipping(&off, &standby).unwrap();
     assert!(layout.encode().ends_with(&[4, 5, 0, 1, 7, 1, 9]));
     assert_eq!(Layout::decode(&layout.encode()).unwrap(), layout);
     assert!(layout.with_shipping(&off, &off).is_err(), "the state has changed");
@@ -73,14 +72,11 @@ fn the_state_of_log_shipping_keeps_its_bytes_and_needs_level_4() {
 }
 
 #[test]
-fn the_level_only_rises_and_only_for_the_members_that_were_asked() {
-    let of = tiny().version();
-    assert_eq!(tiny().upgraded(of - 1, Level::V2), Err(LayoutError::Outdated { of: of - 1 }));
-    let upgraded = tiny().upgraded(of, Level::V2).unwrap();
-    assert_eq!((upgraded.version(), upgraded.level()), (of + 1, Level::V2));
-    assert_eq!(upgraded.upgraded(of + 1, Level::BASE), Err(LayoutError::Unchanged));
-    let next = upgraded.apply(&Change::Leave(NodeId::from_bytes([1; 16]))).unwrap();
-    assert_eq!(next.level(), Level::V2);
+fn a_migration_raises_the_format_once() {
+    let migrated = tiny().migrated().unwrap();
+    assert_eq!((migrated.version(), migrated.format()), (tiny().version() + 1, Format::LATEST));
+    assert_eq!(migrated.migrated(), Err(LayoutError::Unchanged));
+    assert!(migrated.apply(&Change::Leave(NodeId::from_bytes([1; 16]))).unwrap().is_served());
 }
 
 /// Variants keep their numbers, so that proposals from other releases decode.

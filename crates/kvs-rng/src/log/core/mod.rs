@@ -94,8 +94,10 @@ pub struct Core<P> {
     role: Role<P>,
     tickets: VecDeque<Ticket>,
     staging: Option<Staging>,
-    /// The first page of the last outgoing snapshot, if [transfers are separate](Self::separate_transfers).
-    first_page: Option<u64>,
+    /// The first page of the last outgoing snapshot.
+    first_page: u64,
+    /// The size of the range of page numbers that each snapshot gets.
+    pages_per_transfer: u64,
     /// The last reported time, and the lease that this node has granted.
     now: Duration,
     granted: Granted,
@@ -131,7 +133,8 @@ impl<P: Payload> Core<P> {
             role: Role::Replica,
             tickets: VecDeque::new(),
             staging: None,
-            first_page: None,
+            first_page: 0,
+            pages_per_transfer: pages::PAGES_MAX,
             now: Duration::ZERO,
             granted: Granted::default(),
             violation: None,

@@ -8,7 +8,7 @@ use crate::identity::NodeId;
 use crate::log::entry::Position;
 
 /// The size of a transfer's range.
-const PAGES_MAX: u64 = 1 << 32;
+pub(super) const PAGES_MAX: u64 = 1 << 32;
 
 /// Returns how many pages of its transfer precede `page`.
 pub(crate) fn page_index(page: u64) -> u64 {
@@ -16,11 +16,6 @@ pub(crate) fn page_index(page: u64) -> u64 {
 }
 
 impl<P> Core<P> {
-    /// Gives each later transfer its own range. Until then all start at page 0, which is what replicas below feature level 5 expect.
-    pub(crate) fn separate_transfers(&mut self) {
-        self.first_page.get_or_insert(0);
-    }
-
     /// Returns whether this is the page that `to` has to acknowledge next.
     pub(crate) fn is_sending(&self, to: NodeId, position: Position, page: u64) -> bool {
         let Role::Owner(owner) = &self.role else { return false };
@@ -29,7 +24,7 @@ impl<P> Core<P> {
 
     /// Returns the first page of a new transfer.
     pub(super) fn start_transfer(&mut self) -> u64 {
-        self.first_page = self.first_page.map(|page| page.wrapping_add(PAGES_MAX));
-        self.first_page.unwrap_or(0)
+        self.first_page = self.first_page.wrapping_add(self.pages_per_transfer);
+        self.first_page
     }
 }

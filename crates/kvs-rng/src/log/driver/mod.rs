@@ -44,7 +44,7 @@ use super::stamps::Stamps;
 use super::{Start, error};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level, Stage};
+use crate::layout::{Layout, Stage};
 use crate::peers::{Layouts, Peers};
 use crate::rare_cell::RareCell;
 use crate::throttle::Throttle;
@@ -353,11 +353,8 @@ impl Driver {
         self.arm_timer(bucket, state);
     }
 
-    /// Tells the core the feature level and the time.
+    /// Tells the core the time.
     fn prepare_core(&self, state: &mut State) {
-        if self.layouts.has_level(Level::V5) {
-            state.core.separate_transfers();
-        }
         if let Some(now) = self.buckets.leases.now() {
             state.core.handle(Event::Time(now), &mut Vec::new());
         }

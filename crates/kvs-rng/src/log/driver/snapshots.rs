@@ -45,15 +45,13 @@ impl Driver {
         let (driver, log) = (self.clone(), bucket.clone());
         let send = async move { driver.send_begun_page(&log, asked).await };
         // A first page that is read again may end at another row, so a transfer starts only once under its number. A repeated
-        // request only waits for the writer, which may not have started that transfer yet. Below level 5, every first page is 0, so
-        // a repeated request can't be recognized.
-        let has_own_range = is_first && page > 0;
-        let is_repeated = has_own_range && page <= state.newest_transfer;
+        // request only waits for the writer, which may not have started that transfer yet.
+        let is_repeated = is_first && page <= state.newest_transfer;
         if has_begun || has_moved && !is_repeated {
             spawn(send);
             return;
         }
-        if has_own_range && !is_repeated {
+        if is_first && !is_repeated {
             state.newest_transfer = page;
         }
         // The page reflects the commit index, so apply all committed entries first.

@@ -30,7 +30,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use kvs_core::entity::capability::Usage;
-use kvs_core::entity::operation::Since;
 use kvs_core::entity::{
     Begun, Changes, Held, PendingCommits, Prefetch, Turn, View, capability, history,
 };
@@ -44,7 +43,6 @@ use tokio::task::coop::{consume_budget, unconstrained};
 use tokio::time::{Instant, timeout_at};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::layout::Level;
 use crate::log::bucket::BucketLog;
 use crate::log::driver::Driver;
 use crate::log::entry::Epoch;
@@ -590,12 +588,6 @@ impl capability::Snapshots for Entities {
 
 #[async_trait]
 impl capability::Cluster for Entities {
-    fn supports(&self, _name: &[u8], since: Since) -> bool {
-        let level = if since == Since::Level4 { Level::V4 } else { Level::LATEST };
-        // No command runs below level 3.
-        since <= Since::Level3 || self.driver.layouts.has_level(level)
-    }
-
     fn is_open(&self, name: &[u8]) -> bool {
         self.driver.layouts.is_open(Database::of(name))
     }

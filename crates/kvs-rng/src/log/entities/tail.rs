@@ -278,10 +278,6 @@ impl Dba for TailRows {
         Some(self.driver.rows.prefetch())
     }
 
-    fn has_level_3(&self) -> bool {
-        true
-    }
-
     fn ranks(&self) -> Option<&dyn Ranks> {
         Some(self)
     }

@@ -14,7 +14,6 @@ use tokio::sync::broadcast;
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::Level;
 use crate::log::disk::format;
 use crate::log::{CALL, Logs};
 use crate::peers::PeerError;
@@ -41,8 +40,6 @@ pub enum Owner {
 
 /// The number of forwarded calls that a node accepts from one peer at once.
 pub const FORWARDED_CALLS_MAX: usize = 1_024;
-/// The same for a node that runs 0.1.2.
-const FORWARDED_CALLS_MAX_OLD: usize = 128;
 
 /// Routes to the owners of entities.
 #[async_trait]
@@ -192,10 +189,7 @@ impl Logs {
 #[async_trait]
 impl Owners for Logs {
     fn calls_max(&self) -> usize {
-        match self.driver.layouts.has_level(Level::V5) {
-            true => FORWARDED_CALLS_MAX,
-            false => FORWARDED_CALLS_MAX_OLD,
-        }
+        FORWARDED_CALLS_MAX
     }
 
     fn owner(&self, name: &[u8]) -> Owner {

@@ -10,7 +10,7 @@ use kvs_core::{DbaError, Result};
 use tokio::time::Instant;
 
 use crate::hash::Bucket;
-use crate::layout::{Level, UPGRADING};
+use crate::layout::UPGRADING;
 use crate::log::Logs;
 use crate::log::bucket::BucketLog;
 use crate::log::driver::Driver;
@@ -36,7 +36,7 @@ impl Driver {
         name: &[u8],
         until: Instant,
     ) -> Result<Epoch> {
-        if !self.layouts.has_level(Level::OLDEST_SERVED) {
+        if !self.layouts.is_served() {
             return Err(error::unavailable(UPGRADING));
         }
         let id = bucket.id;

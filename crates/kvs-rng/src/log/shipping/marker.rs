@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvs_core::{Batch, Result};
 use serde::{Deserialize, Serialize};
 
-use crate::layout::{Level, Loading};
+use crate::layout::Loading;
 use crate::log::Logs;
 use crate::log::disk::format;
 use crate::log::disk::writes::Writes;
@@ -52,9 +52,9 @@ impl Marker {
     }
 
     /// Logs the marker for the restore `job`, or for a client. Its time is after that of all earlier writes, and no later than
-    /// that of the following ones. Does nothing unless the ring ships its logs at feature level 5.
+    /// that of the following ones. Does nothing unless the ring ships its logs.
     pub async fn ship(&self, logs: &Logs, job: Option<u64>) -> Result<()> {
-        if !logs.is_shipping() || !logs.driver.layouts.has_level(Level::V5) {
+        if !logs.is_shipping() {
             return Ok(());
         }
         let marker = match self {

@@ -34,11 +34,11 @@ pub(super) enum Request {
     Append { restore: Option<u64>, copy: Writes },
     /// To an owner on a standby. Reply: `Result<Applied, Refusal>`.
     Apply { writer: u64, bucket: Bucket, step: Step },
-    /// To an owner, at feature level 5: copies the dirty records of these buckets soon. Reply: each bucket's likely owner, if any.
+    /// To an owner: copies the dirty records of these buckets soon. Reply: each bucket's likely owner, if any.
     CopyRecords { buckets: Vec<Bucket> },
-    /// To a replica, at feature level 5: the copies of these dirty keys are committed. Reply: `()`.
+    /// To a replica: the copies of these dirty keys are committed. Reply: `()`.
     ClearDirty { cursors: Vec<Cursor> },
-    /// At feature level 5: waits briefly for the copies of the member's dirty keys. `layout` is the sender's version. Reply: a
+    /// Waits briefly for the copies of the member's dirty keys. `layout` is the sender's version. Reply: a
     /// [`Backlog`].
     Drain { chain: u64, layout: u64 },
 }
@@ -97,7 +97,7 @@ pub(super) enum Rest {
     Uncommitted,
     /// It doesn't have them, and never will.
     Missing,
-    /// Its log has another entry than the last shipped one. Sent only at feature level 5.
+    /// Its log has another entry than the last shipped one.
     Diverged,
 }
 

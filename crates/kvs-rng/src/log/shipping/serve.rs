@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::entries::{Offset, Offsets, ShippedEntry};
 use super::message::{Fetched, LogEnd, Refusal, Request, Rest, WHAT, Wanted};
 use crate::hash::Bucket;
-use crate::layout::{Layout, Level};
+use crate::layout::Layout;
 use crate::log::bucket::Role;
 use crate::log::disk::format;
 use crate::log::disk::writes::Writes;
@@ -138,7 +138,7 @@ impl Driver {
         for Entry { position, prev, payload, .. } in found {
             let time_ms = payload.as_ref().and_then(Writes::stamp_ms).unwrap_or(0);
             let prev = Offset::from(prev);
-            if prev != last && prev.seq == last.seq && self.layouts.has_level(Level::V5) {
+            if prev != last && prev.seq == last.seq {
                 return Ok(Fetched { entries, rest: Rest::Diverged });
             }
             if prev != last || time_ms > until_ms && !self.stamps.is_plausible(time_ms) {

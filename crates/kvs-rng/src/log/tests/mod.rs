@@ -55,7 +55,7 @@ use super::*;
 use crate::hash::Bucket;
 use crate::identity::{Incarnation, NodeId};
 use crate::layout::tests::{node as member, ring_of};
-use crate::layout::{Change, Layout, Level, Member};
+use crate::layout::{Change, Format, Layout, Member};
 use crate::peers::{Layouts, PeerError, Peers};
 use crate::scheduling::SchedulingDelay;
 use crate::tests::disk::Disk;
@@ -316,9 +316,9 @@ impl Cluster {
         self.world.nodes.lock().values().for_each(Logs::layout_changed);
     }
 
-    /// Gives all nodes the cluster's layout at another feature level.
-    fn set_level(&self, level: Level) {
-        *self.world.layout.lock() = Some(Arc::new(Layout::clone(&self.layout).with_level(level)));
+    /// Gives all nodes the cluster's layout with another format.
+    fn set_format(&self, format: Format) {
+        *self.world.layout.lock() = Some(Arc::new(Layout::clone(&self.layout).with_format(format)));
     }
 
     /// Partitions node `n` from all others.

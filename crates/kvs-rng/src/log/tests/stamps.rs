@@ -40,8 +40,8 @@ impl Clock for NodeClock {
 }
 
 /// Starts three nodes that ship their logs, each with its own clock.
-async fn shipping(level: Level) -> (Arc<Cluster>, Vec<Arc<NodeClock>>) {
-    let layout = ring_of(3, BUCKETS, "3,2,2".parse().unwrap()).with_level(level);
+async fn shipping() -> (Arc<Cluster>, Vec<Arc<NodeClock>>) {
+    let layout = ring_of(3, BUCKETS, "3,2,2".parse().unwrap());
     let on = Shipping { chain: 1, is_on: true, ..Shipping::default() };
     let layout = layout.with_shipping(layout.shipping(), &on).unwrap();
     let (cluster, mut clocks) = (Cluster::on(layout, 3, 1, Duration::ZERO).await, Vec::new());
@@ -91,7 +91,7 @@ async fn write(cluster: &Cluster, name: &str) -> (usize, u64) {
 #[tokio::test(start_paused = true)]
 async fn an_unconfirmed_time_dates_no_write() {
     for ahead_ms in [-HOUR_MS, HOUR_MS] {
-        let ((cluster, clocks), options) = (shipping(Level::V4).await, CallOptions::default());
+        let ((cluster, clocks), options) = (shipping().await, CallOptions::default());
         let (owner, _) = write(&cluster, NAME).await;
         let logs = cluster.logs(owner).unwrap();
         clocks[owner].set(ahead_ms, false);
@@ -124,8 +124,8 @@ async fn without_a_backup_writes_need_no_confirmed_time() {
 
 /// The owner of a bucket writes at a time that only it has reached, and stops. The next owner reads that write, and another bucket
 /// gets one that depends on it. Returns whether the stamps are in that order.
-async fn is_causal_after_a_failover(level: Level, ahead_ms: i64, restarts: bool) -> bool {
-    let (cluster, clocks) = shipping(level).await;
+async fn is_causal_after_a_failover(ahead_ms: i64, restarts: bool) -> bool {
+    let (cluster, clocks) = shipping().await;
     let names = names(&cluster, 2);
     let (owner, _) = write(&cluster, &names[0]).await;
     clocks[owner].set(ahead_ms, true);
@@ -142,14 +142,12 @@ async fn is_causal_after_a_failover(level: Level, ahead_ms: i64, restarts: bool)
 
 #[tokio::test(start_paused = true)]
 async fn stamps_stay_causal_if_the_owner_changes_during_a_jump() {
-    assert!(is_causal_after_a_failover(Level::V5, HOUR_MS, false).await);
-    // Older nodes can't read a header in front of log messages.
-    assert!(!is_causal_after_a_failover(Level::V4, HOUR_MS, false).await);
+    assert!(is_causal_after_a_failover(HOUR_MS, false).await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn stamps_stay_causal_across_a_restart() {
     for ahead_ms in [HOUR_MS, 50_000] {
-        assert!(is_causal_after_a_failover(Level::V5, ahead_ms, true).await, "{ahead_ms}");
+        assert!(is_causal_after_a_failover(ahead_ms, true).await, "{ahead_ms}");
     }
 }

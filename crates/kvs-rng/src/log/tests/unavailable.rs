@@ -73,14 +73,14 @@ async fn an_isolated_owner_gives_way() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_command_runs_below_the_oldest_served_level() {
+async fn no_command_runs_before_the_migration() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let (logs, options) = (cluster.logs(0).unwrap(), CallOptions::default());
-    cluster.set_level(Level::V2);
+    cluster.set_format(Format(5));
     let error = add_at(&logs, "a", &options).await.unwrap_err();
     assert!(error.is_retryable() && error.to_string().contains("upgrades itself"), "{error}");
 
-    cluster.set_level(Level::OLDEST_SERVED);
+    cluster.set_format(Format::LATEST);
     add_at(&logs, "a", &options).await.unwrap();
     cluster.assert_converges("a", 1).await;
 }

@@ -19,7 +19,7 @@ use crate::bytes::Bytes;
 use crate::coordinator::Coordinator;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level};
+use crate::layout::Layout;
 use crate::log::Position;
 use crate::log::shipping::Offsets;
 use crate::log::tails::{Tail, lowest_complete, voters};
@@ -119,14 +119,12 @@ impl Snapshots {
 impl Reader<'_> {
     /// Executes the cursor's step, and advances the cursor.
     async fn step(&mut self) -> Result<Vec<StoredRow>> {
-        let (id, layout, bucket) = (self.id, self.layout, Bucket(self.cursor.bucket));
+        let (id, bucket) = (self.id, Bucket(self.cursor.bucket));
         let after = self.cursor.after.take();
         match self.cursor.step {
             Step::ChoosePosition => {
                 let upto = self.position_of(bucket).await?;
-                if layout.level() >= Level::V5 {
-                    self.read_decisions(bucket, upto).await?;
-                }
+                self.read_decisions(bucket, upto).await?;
                 self.cursor.step = Step::Entities(upto);
                 self.chosen.set(bucket, upto.into());
                 Ok(Vec::new())

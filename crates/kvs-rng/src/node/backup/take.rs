@@ -7,7 +7,7 @@ use super::message::Request;
 use super::{Snapshots, members, unavailable};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level};
+use crate::layout::Layout;
 use crate::log::shipping::{Applied, Step};
 use crate::log::tails::is_majority;
 use crate::peers::Layouts;
@@ -30,7 +30,7 @@ impl Snapshots {
     /// Returns the number of the standby's base and that of its last segment, or `None` for a primary. Fails during a round.
     async fn applied_round(&self) -> Result<Option<(u64, u64)>> {
         let layout = self.layouts.current();
-        let layout = layout.filter(|it| it.level() >= Level::V5 && !it.is_stopped_primary());
+        let layout = layout.filter(|it| !it.is_stopped_primary());
         let Some(writer) = layout.and_then(|it| it.shipping().standby_writer) else {
             return Ok(None);
         };

@@ -86,7 +86,7 @@ impl DiskSupervisor {
         // A node that shares none of the buckets still says whether it has damage.
         for buckets in buckets.chunks(BUCKETS_MAX).chain(buckets.is_empty().then_some(&[][..])) {
             let some: Copies =
-                self.ask(member, &Request::Copies(buckets.to_vec()), TIMEOUT).await.ok()?;
+                self.ask(member, &Request::Copies(buckets.to_vec()), TIMEOUT).await?;
             all.has_damage |= some.has_damage;
             all.logs.extend(some.logs);
             all.records.extend(some.records);

@@ -9,7 +9,7 @@ use super::DiskSupervisor;
 use crate::hash::Bucket;
 use crate::layout::Member;
 use crate::node::methods::{self, encode, faults};
-use crate::transport::{CallError, Channel, Fault};
+use crate::transport::{Channel, Fault};
 
 /// The maximum number of buckets in a request.
 pub(super) const BUCKETS_MAX: usize = 1_024;
@@ -25,14 +25,6 @@ pub(super) enum Request {
     Probe,
     /// The reply is [`Copies`](super::copies::Copies).
     Copies(Vec<Bucket>),
-}
-
-/// Why a member gave no reply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NoReply {
-    Unreachable,
-    /// It runs 0.1.2 or an earlier release.
-    Unsupported,
 }
 
 impl DiskSupervisor {
@@ -59,21 +51,16 @@ impl DiskSupervisor {
         member: &Member,
         request: &Request,
         timeout: Duration,
-    ) -> Result<T, NoReply> {
-        let body = encode(request).or(Err(NoReply::Unreachable))?;
+    ) -> Option<T> {
+        let body = encode(request).ok()?;
         let reply = if member.id == self.id {
-            self.handle(&body).await.ok()
+            self.handle(&body).await.ok()?
         } else {
-            let address = self.client.address(member.id).ok_or(NoReply::Unreachable)?;
-            let how = (Channel::Control, methods::DISK);
-            match self.client.call(member.id, address, how, body, timeout).await {
-                Err(CallError::Fault { fault, .. }) if fault.code == faults::NO_METHOD => {
-                    return Err(NoReply::Unsupported);
-                }
-                reply => reply.ok(),
-            }
+            let (address, how) =
+                (self.client.address(member.id)?, (Channel::Control, methods::DISK));
+            self.client.call(member.id, address, how, body, timeout).await.ok()?
         };
-        reply.and_then(|reply| methods::decode(&reply).ok()).ok_or(NoReply::Unreachable)
+        methods::decode(&reply).ok()
     }
 }
 

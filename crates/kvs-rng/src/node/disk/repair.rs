@@ -212,7 +212,7 @@ impl DiskSupervisor {
         );
         if !awaited.is_empty() {
             self.report(format!(
-                "the repair is waiting for {}, which must be up and run 0.1.3 or later",
+                "the repair is waiting for {}, which must be up",
                 awaited.join(" and ")
             ));
         } else if let Some(bucket) = survey.without_copy.all().first() {

@@ -13,7 +13,7 @@ use kvs_core::internal::disk::STALLED_AFTER;
 use tokio::time::{sleep, timeout};
 
 use super::DiskSupervisor;
-use super::message::{NoReply, Request};
+use super::message::Request;
 use super::startup::has_replicas;
 use crate::peers::Layouts;
 
@@ -101,7 +101,7 @@ impl DiskSupervisor {
         let others = layout.members().values().filter(|member| member.id != self.id);
         let probes = others.map(async |member| {
             let reply = self.ask(member, &Request::Probe, PROBE_TIMEOUT).await;
-            matches!(reply, Ok(true) | Err(NoReply::Unsupported)).then_some(member.id)
+            (reply == Some(true)).then_some(member.id)
         });
         let healthy = BTreeSet::from_iter(join_all(probes).await.into_iter().flatten());
         let ours = layout.buckets().filter(|bucket| layout.replicas(*bucket).contains(&self.id));

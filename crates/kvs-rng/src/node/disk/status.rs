@@ -138,12 +138,7 @@ impl DiskSupervisor {
         let asked =
             Vec::from_iter(layout.members().values().map(|it| self.ask(it, request, ASK_TIMEOUT)));
         let replies = join_all(asked).await;
-        layout
-            .members()
-            .keys()
-            .zip(replies)
-            .filter_map(|(id, reply)| Some((*id, reply.ok()?)))
-            .collect()
+        layout.members().keys().zip(replies).filter_map(|(id, reply)| Some((*id, reply?))).collect()
     }
 }
 

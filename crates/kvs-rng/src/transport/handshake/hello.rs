@@ -133,7 +133,9 @@ impl Hello {
             };
             let older = if self.protocol_max < other.protocol_max { us } else { them };
             let (ours, theirs) = (speaks(self), speaks(other));
-            let reason = format!("{ours}, {theirs}: node {older} needs a newer release");
+            let reason = format!(
+                "{ours}, {theirs}: node {older} needs a newer release; restart all nodes together with the same one"
+            );
             return refusal(Cause::Protocol, reason);
         }
         Ok(Peer {

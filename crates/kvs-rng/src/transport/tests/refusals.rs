@@ -75,17 +75,6 @@ async fn a_connected_peer_of_another_cluster_is_dropped() {
     none.ask(&b, ECHO, b"").await.unwrap();
 }
 
-#[tokio::test]
-async fn a_connected_peer_with_an_outdated_protocol_is_dropped() {
-    let older = Node::with(changed(|c| c.protocols = 1..=1)).await;
-    let (same, b) = (Node::start().await, Node::start().await);
-    older.ask(&b, ECHO, b"").await.unwrap();
-    same.ask(&b, ECHO, b"").await.unwrap();
-    b.transport.set_protocol_min(2);
-    assert_eq!(parted(&older, &b).await, Cause::Protocol);
-    same.ask(&b, ECHO, b"").await.unwrap();
-}
-
 /// Waits until the connection ends and the next one is refused.
 async fn parted(from: &Node, to: &Node) -> Cause {
     let refused = async {

@@ -47,8 +47,8 @@ pub(crate) enum DumpCommand {
     /// Write an ordinary archive of any time in a continuous backup; needs no store
     ///
     /// The log is replayed onto its base, the last scheduled backup before that time. If that base is damaged, an
-    /// older one is used. Plain records may lack their last seconds of writes; below feature level 5, they are as of the
-    /// base. TMPDIR needs space for twice the uncompressed base and log.
+    /// older one is used. Plain records may lack their last seconds of writes.
+    /// TMPDIR needs space for twice the uncompressed base and log.
     #[cfg(feature = "server")]
     Replay(ReplayArgs),
     /// Read a whole archive or continuous backup, check it for damage, and show what it holds; needs no store

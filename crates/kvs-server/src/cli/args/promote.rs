@@ -15,7 +15,7 @@ use super::UntilArg;
 /// command is interrupted. If the primary is still running, use `kvs dump switch`, which loses no write.
 ///
 /// The promotion is recorded at the backup's location, and the old primary refuses writes once it sees that. It needs
-/// feature level 5 and access to the location, so keep its clients away from it too.
+/// access to the location, so keep its clients away from it too.
 #[derive(Debug, Args)]
 pub(crate) struct PromoteArgs {
     /// Apply the backup up to TIME: `latest`, 2026-05-30T19:00:00Z, Unix milliseconds, or @ and Unix seconds. Required if the
@@ -33,7 +33,7 @@ pub(crate) struct PromoteArgs {
 /// Move the writes from the primary in --connect to its standby, without losing any
 ///
 /// Both clusters are checked before anything changes. Then the primary stops accepting writes and ships the last ones, and
-/// the standby applies them and is promoted. Writes pause for a few seconds. Needs feature level 5.
+/// the standby applies them and is promoted. Writes pause for a few seconds.
 ///
 /// After a failure or an interruption, run the command again. To cancel a switch whose standby has not been promoted,
 /// use `kvs dump resume`.

@@ -51,11 +51,6 @@ pub(crate) enum RingCommand {
     /// Buckets that have already moved stay on their new nodes, and the rest stay on their old nodes. A leaving node
     /// remains a member. A change of the replica count or the quorum is rolled back completely.
     Cancel,
-    /// Raise the ring's feature level after upgrading the last node
-    ///
-    /// Until then, new inter-node features stay off and any node can be rolled back to the previous release.
-    /// Afterwards, nodes of older releases are refused. Every member must be up.
-    Upgrade,
     /// Show or set the database that the Redis port serves as database 0
     ///
     /// Use this for a Redis client that can't select a database, but needs transactions or scripts on arbitrary keys.

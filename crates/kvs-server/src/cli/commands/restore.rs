@@ -253,7 +253,7 @@ pub(super) fn records_time(records_ms: u64) -> String {
     format!("plain records are as of {}", precise(records_ms))
 }
 
-/// Says that the records are older than the other data, as they are in a continuous backup below feature level 5.
+/// Says that the records are older than the other data, as they are in a continuous backup of version 1.
 #[cfg(feature = "server")]
 pub(super) fn records_note(records_ms: u64) -> String {
     format!("plain records have no log, and are as of the base: {}", precise(records_ms))

@@ -7,7 +7,6 @@ use kvs::Database;
 use kvs::client::Connection;
 use kvs::cluster::{self, Quorum};
 use kvs_frontend::error::{Failure, Result};
-use kvs_frontend::message::note;
 use kvs_frontend::status::disk::MemberDisk;
 use kvs_frontend::status::ring_plan::{MemberPlan, RingPlan};
 use kvs_frontend::status::ring_status::{
@@ -41,7 +40,6 @@ pub(crate) async fn run(command: RingCommand, target: &Target, out: &mut Output)
             redis_database(&target.connect, database, moves, out).await
         }
         RingCommand::Cancel => cancel(&target.connect, out).await,
-        RingCommand::Upgrade => upgrade(&target.connect, out).await,
         RingCommand::ResetClock => reset_clock(&target.connect, out).await,
         RingCommand::Scrub { accept_loss } => scrub::run(&target.connect, accept_loss, out).await,
         RingCommand::Transactions => transactions::list(&target.connect, out).await,
@@ -211,23 +209,6 @@ async fn cancel(connect: &ConnectArgs, out: &mut Output) -> Result {
     out.line(text, &json!({ "moving": moving }))
 }
 
-async fn upgrade(connect: &ConnectArgs, out: &mut Output) -> Result {
-    let server = connect.open_one().await?;
-    server.upgrade_ring().await?;
-    let status = ask_status(&server).await?;
-    let level = status.get("level").cloned().unwrap_or_default();
-    // A standby with read-only credentials is unknown to the primary.
-    let mut jobs = status.get("jobs").and_then(Value::as_array).into_iter().flatten();
-    if jobs.any(|job| job.get("kind").and_then(Value::as_str) == Some("shipping")) {
-        let warning = format!(
-            "warning: if a standby follows this ring's backup, raise it to feature level {level} too. Until then, it \
-             stops following"
-        );
-        note(&warning, out.is_json());
-    }
-    out.line(format!("the ring is at feature level {level}"), &json!({ "level": level }))
-}
-
 async fn reset_clock(connect: &ConnectArgs, out: &mut Output) -> Result {
     let nodes = connect.open_one().await?.reset_clock().await?;
     out.line(format!("nodes whose time was reset: {nodes}"), &json!({ "nodes": nodes }))
@@ -315,13 +296,6 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         (name, id) => name.clone().or(id.clone()),
     };
     let layout = status.layout_version.map(|version| format!("version {version}"));
-    let level = status.level.map(|level| {
-        let supported = status.members.iter().map(|member| member.level).min().flatten();
-        match supported.filter(|supported| *supported > level) {
-            Some(higher) => format!("{level}; `kvs ring upgrade` raises it to {higher}"),
-            None => level.to_string(),
-        }
-    });
     let safe_to_stop = status.safe_to_stop.map(|is_safe| match is_safe {
         true => "yes, any one node".to_owned(),
         false => format!("no: {}", status.stop_blockers.join("; ")),
@@ -335,7 +309,6 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
     let lines = [
         ("cluster", cluster),
         ("layout", layout),
-        ("level", level),
         ("buckets", status.buckets.map(|buckets| buckets.to_string())),
         ("hash tags", status.groups.map(|groups| if groups { "yes" } else { "no" }.to_owned())),
         ("quorum", Some(format!("{},{},{} (N,W,R)", quorum.n, quorum.w, quorum.r))),
@@ -388,10 +361,7 @@ fn row(member: &MemberStatus) -> [String; 14] {
         or_dash(member.buckets),
         or_dash(member.share.map(|share| format!("{:.1}%", 100.0 * share))),
         or_dash(member.hints),
-        match (&member.version, member.level) {
-            (Some(version), Some(level)) => format!("{version} (level {level})"),
-            _ => text(None),
-        },
+        text(member.version.as_deref()),
         text(disk.map(MemberDisk::label)),
         ago(disk.map(|disk| disk.last_sync_age_seconds)),
         ago(disk.and_then(|disk| disk.last_scrub_age_seconds)),

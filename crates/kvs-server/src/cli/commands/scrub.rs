@@ -183,7 +183,7 @@ impl Member {
             Verdict::Repaired => "found damage, and repaired it; check the disk".to_owned(),
             Verdict::Damaged => "found damage that is not repaired".to_owned(),
             Verdict::NotScrubbed if disk.is_some() => "the scrub did not finish".to_owned(),
-            Verdict::NotScrubbed => "does not answer, or runs a release before 0.1.3".to_owned(),
+            Verdict::NotScrubbed => "does not answer".to_owned(),
         };
         let mut lines = vec![format!("{name}: {summary}")];
         lines.extend(problems.iter().map(|problem| format!("  {problem}")));

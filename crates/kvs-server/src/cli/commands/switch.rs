@@ -34,8 +34,6 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the primary may take to say whether its writes are still stopped.
 const RECHECK_MAX: Duration = Duration::from_secs(3);
-/// The feature level from which a primary can stop its writes.
-const LEVEL_MIN: u16 = 5;
 
 const UNCHANGED: &str = "Nothing was changed";
 const REPEAT_OR_CANCEL: &str =
@@ -281,15 +279,11 @@ impl Switch {
     /// Returns why the standby can't take over now.
     fn problem(&self, primary: &Cluster, status: &StandbyStatus) -> Option<String> {
         let (ring, backup) = (&self.standby.ring, primary.backups.continuous.as_ref());
-        let (level, chain) = (primary.ring.level.unwrap_or(0), backup.and_then(|it| it.chain));
+        let chain = backup.and_then(|it| it.chain);
         let problem = if primary.backups.standby.is_some() {
             "--connect names a standby, not a primary".to_owned()
         } else if let Some(other) = status.cluster.as_ref().filter(|it| **it != primary.name.id) {
             format!("the standby follows cluster {other}")
-        } else if level < LEVEL_MIN {
-            format!("the primary needs feature level {LEVEL_MIN}; run `kvs ring upgrade`")
-        } else if ring.level < Some(level) {
-            format!("the standby needs feature level {level}; run `kvs ring upgrade` on it")
         } else if let Some(fork) = backup.and_then(|it| it.fork.as_ref()).or(status.fork.as_ref()) {
             fork.clone()
         } else if status.delay_ms > 0 {

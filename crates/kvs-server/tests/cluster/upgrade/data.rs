@@ -134,14 +134,11 @@ pub(super) fn assert_lacks_word(node: &Node, release: Release, word: &str) {
 
 /// Asserts that `nodes` have upgraded a ring of `release`: they accept the writes of every type, and keep the old data.
 pub(super) fn assert_upgraded(nodes: &[Node], release: Release) {
-    // Older rings reach the level of the fourth release automatically.
-    let (features, level) = if release >= Fifth { (release, 4) } else { (Fourth, 3) };
     for node in nodes {
         node.wait_for_http("/readyz", "200 OK");
-        node.wait_for_ring("the level stays", |ring| ring["level"] == level);
     }
     assert_has_data(&nodes[0], release);
-    store_word(nodes, features, NEW);
+    store_word(nodes, Fifth, NEW);
     nodes[0].run(&["index", "rebuild", "games"]);
     nodes.iter().for_each(|node| assert_has_data(node, release));
 }

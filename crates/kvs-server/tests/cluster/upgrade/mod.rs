@@ -3,16 +3,10 @@
 mod backups;
 mod data;
 mod fixtures;
-mod leagues;
-mod rolling;
 mod stopped;
 
 use std::env;
-use std::path::{Path, PathBuf};
-
-use crate::cluster::Cluster;
-
-const THIS_RELEASE: &str = env!("CARGO_BIN_EXE_kvs");
+use std::path::PathBuf;
 
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 enum Release {
@@ -29,9 +23,4 @@ impl Release {
         let variable = format!("KVS_{self:?}_RELEASE").to_uppercase();
         env::var_os(variable).expect("`cargo xtask test --thorough` sets it").into()
     }
-}
-
-fn stop_and_install(cluster: &mut Cluster, n: usize, binary: &Path) {
-    cluster[n].terminate();
-    cluster[n].program = binary.to_owned();
 }

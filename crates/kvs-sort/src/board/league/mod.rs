@@ -12,7 +12,6 @@
 
 mod cohorts;
 mod history;
-mod level;
 mod read;
 mod reply;
 mod reseat;
@@ -22,7 +21,6 @@ mod tiers;
 
 pub(super) use cohorts::{Cohorts, NoLeague};
 pub use history::LeagueHistory;
-pub use level::Level4Rows;
 pub use read::LeagueQuery;
 pub use reply::{Cohort, CohortEntry, CohortView, Results};
 pub use reseat::Reseating;

@@ -116,7 +116,7 @@ impl fmt::Display for League {
     }
 }
 
-/// What a league demands of its members, besides their places. Both options need feature level 4.
+/// What a league demands of its members, besides their places.
 ///
 /// ```
 /// use kvs_sort::board::{Cycle, League, Rules};

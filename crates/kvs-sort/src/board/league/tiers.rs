@@ -26,7 +26,7 @@ pub(super) struct TierRow {
     pub(super) placed_in: u32,
 }
 
-/// `placed_in` is the upper half of the first number, so a row without it has the bytes of feature level 3.
+/// `placed_in` is the upper half of the first number, because the first format of the row lacks it.
 type StoredTier = (u64, u32);
 
 impl From<StoredTier> for TierRow {

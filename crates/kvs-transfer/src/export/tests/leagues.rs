@@ -73,7 +73,7 @@ async fn the_copy_of_an_altered_league_has_the_same_future() {
 }
 
 #[tokio::test]
-async fn the_export_of_an_unaltered_board_has_no_fields_of_level_4() {
+async fn the_export_of_an_unaltered_board_has_no_league_history() {
     for rules in [Rules::default().periods([Cycle::Season]), rules()] {
         let kvs = Kvs::memory();
         play(&kvs.board("b", &rules).await.unwrap(), "ann bob").await;

@@ -9,7 +9,6 @@ use async_trait::async_trait;
 use kvs::archive::shipping::{LocalFile, Storage, cluster_of_first_segment, is_segment};
 use kvs::env::blocking;
 
-use super::Condition;
 use super::staging::Staging;
 use crate::location::encryption::{self, KeyFile};
 use crate::location::name::BackupName;
@@ -17,7 +16,6 @@ use crate::location::name::BackupName;
 pub(super) struct Encrypted {
     pub(super) inner: Box<dyn Storage>,
     pub(super) keys: Option<KeyFile>,
-    pub(super) may_encrypt: Condition,
     pub(super) staging: Staging,
 }
 
@@ -45,10 +43,6 @@ impl Encrypted {
         let Some(keys) = self.keys.clone().filter(|_| is_segment(name)) else {
             return Ok(bytes);
         };
-        if !(self.may_encrypt)() {
-            let problem = "encrypted segments need feature level 5; upgrade all nodes and standbys, and run `kvs ring upgrade`";
-            return Err(io::Error::new(ErrorKind::Unsupported, problem));
-        }
         blocking(move || -> io::Result<Vec<u8>> {
             let mut encrypted = Vec::new();
             keys.encrypt(bytes.into())?.copy_to(&mut encrypted)?;
@@ -143,7 +137,7 @@ mod tests {
     use crate::location::{Location, Payload, S3Options};
 
     /// Returns a storage in `dir` that uses the key file `key` there, and creates that file if necessary.
-    fn storage(dir: &Path, key: Option<&str>, may_encrypt: bool) -> Encrypted {
+    fn storage(dir: &Path, key: Option<&str>) -> Encrypted {
         let reserve: Reserve = Arc::new(ReserveGuard::default);
         let key = key.map(|name| dir.join(name));
         if let Some(path) = key.as_ref().filter(|it| !it.exists()) {
@@ -152,7 +146,6 @@ mod tests {
         Encrypted {
             inner: Box::new(Directory::new(dir.join("backups"), reserve.clone())),
             keys: key.map(KeyFile::new),
-            may_encrypt: Arc::new(move || may_encrypt),
             staging: Staging::new(Some(dir.join("staging")), reserve),
         }
     }
@@ -160,7 +153,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_without_the_key_begins_no_chain_beside_an_encrypted_archive() {
         let dir = tempfile::tempdir().unwrap();
-        let plain = storage(dir.path(), None, true);
+        let plain = storage(dir.path(), None);
         plain.create("kvs-1a2b3c4d5e6f-20260530T190000Z.zip.age", Vec::new()).await.unwrap();
         let refused =
             plain.create("log/1a2b3c4d5e6f/000001-000000000001.segment", Vec::new()).await;
@@ -172,7 +165,7 @@ mod tests {
     async fn only_segments_are_encrypted_and_earlier_ones_stay_readable() {
         let dir = tempfile::tempdir().unwrap();
         let [plain, keyed, wrong] =
-            [None, Some("key"), Some("wrong")].map(|it| storage(dir.path(), it, true));
+            [None, Some("key"), Some("wrong")].map(|it| storage(dir.path(), it));
         for (writer, name) in [(&plain, "1.segment"), (&keyed, "2.segment"), (&keyed, "2.base")] {
             assert!(writer.create(name, b"data".to_vec()).await.unwrap());
             assert_eq!(keyed.read(name, 4).await.unwrap().unwrap(), b"data");
@@ -187,18 +180,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_written_while_a_member_cannot_decrypt() {
-        let dir = tempfile::tempdir().unwrap();
-        let storage = storage(dir.path(), Some("key"), false);
-        let error = storage.create("1.segment", Vec::new()).await.unwrap_err();
-        assert!(error.to_string().contains("kvs ring upgrade"), "{error}");
-        assert!(!storage.exists("1.segment").await.unwrap());
-    }
-
-    #[tokio::test]
     async fn an_archive_is_decrypted_outside_the_storage() {
         let dir = tempfile::tempdir().unwrap();
-        let storage = storage(dir.path(), Some("key"), true);
+        let storage = storage(dir.path(), Some("key"));
         let (zip, stored) = (dir.path().join("a.zip"), dir.path().join("backups/a.zip.age"));
         fs::write(&zip, "rows").unwrap();
         let payload = Payload::open(&zip, storage.keys.as_ref()).await.unwrap();

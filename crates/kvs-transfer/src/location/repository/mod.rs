@@ -30,8 +30,6 @@ const RANDOM_CHARS: usize = 12;
 
 /// Returns the current guard for a new file.
 type Reserve = Arc<dyn Fn() -> ReserveGuard + Send + Sync>;
-/// Returns whether something is the case now.
-type Condition = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// How to open the continuous backups at a location.
 pub struct RepositoryOptions {
@@ -43,8 +41,6 @@ pub struct RepositoryOptions {
     pub staging_dir: Option<PathBuf>,
     /// Encrypts new segments, and decrypts segments and archives.
     pub keys: Option<KeyFile>,
-    /// Whether all of the writer's ring can read encrypted segments. Until then, a writer with a key writes no segments.
-    pub may_encrypt: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl RepositoryOptions {
@@ -56,7 +52,6 @@ impl RepositoryOptions {
             reserve: Arc::new(move || reserve),
             staging_dir: None,
             keys: None,
-            may_encrypt: Arc::new(|| true),
         }
     }
 }
@@ -81,8 +76,7 @@ impl Location {
 
     /// Like [`repository`](Self::repository), with all options.
     pub fn repository_with(&self, options: RepositoryOptions) -> Result<Repository> {
-        let RepositoryOptions { s3, s3_overrides, reserve, staging_dir, keys, may_encrypt } =
-            options;
+        let RepositoryOptions { s3, s3_overrides, reserve, staging_dir, keys } = options;
         let staging = Staging::new(staging_dir, reserve.clone());
         let inner: Box<dyn Storage> = match self {
             Self::Path(root) => Box::new(Directory::new(root.clone(), reserve)),
@@ -96,7 +90,7 @@ impl Location {
                 return Err(Failure::Usage(problem.to_owned()));
             }
         };
-        Ok(Repository::new(Arc::new(Encrypted { inner, keys, may_encrypt, staging })))
+        Ok(Repository::new(Arc::new(Encrypted { inner, keys, staging })))
     }
 }
 

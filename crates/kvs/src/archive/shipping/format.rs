@@ -6,7 +6,7 @@
 //! log/bases/CLUSTER-CHAIN-NUMBER-TIME.base     "kvslog", 02, Base, Extension, BLAKE3
 //! ```
 //!
-//! Below feature level 5, a ring writes version 1, which has no extension and no watermark.
+//! Version 1, which releases before 0.1.3 wrote, has no extension and no watermark.
 
 use std::io::{Read, Write};
 
@@ -179,8 +179,8 @@ pub(super) struct Header {
 /// What version 2 adds to a header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Extension {
-    /// The ring's feature level, which a standby needs too.
-    pub(super) level: u16,
+    /// The version of the ring's formats, which a standby must know.
+    pub(super) format: u16,
     /// A random number that identifies the process that wrote the object.
     pub(super) writer: u64,
     /// The chain up to here has all writes of records before this time.
@@ -358,7 +358,7 @@ mod tests {
         assert_eq!(id.watermark_name(), "log/ab/000002.watermark");
         let header = Header { id, complete_ms: 9, ends_round: true, ..Header::default() };
         let extension = Some(Extension {
-            level: 5,
+            format: 5,
             writer: 6,
             records_ms: 8,
             due_ms: 12,

@@ -10,7 +10,6 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::changelog;
 use kvs_core::internal::two_phase::{BranchId, Intent, Row};
 use kvs_rng::log::Writes;
-use kvs_rng::log::shipping::Run;
 
 use super::error::{ShippingError, refused, time};
 
@@ -35,12 +34,6 @@ pub(super) fn steps_in(writes: &Writes) -> Result<Vec<(BranchId, Step)>> {
         }
     }
     Ok(steps)
-}
-
-/// Returns whether any entry of `runs` has a step.
-pub(super) fn has_steps(runs: &[Run]) -> Result<bool> {
-    let mut all = runs.iter().flat_map(|run| &run.entries).flat_map(|entry| &entry.writes);
-    all.try_fold(false, |found, writes| Ok(found || !steps_in(writes)?.is_empty()))
 }
 
 fn add_steps(log: &[u8], rows: Vec<Row>, steps: &mut Vec<(BranchId, Step)>) {

@@ -83,11 +83,11 @@ pub struct RestorePoint {
     pub span: Span,
     /// The fork or promotion that the operator must be told about, if there is one.
     pub warning: Option<String>,
-    /// Whether the records are those of the base, as they are below feature level 5.
+    /// Whether the records are those of the base, as they are in segments of version 1.
     pub has_old_records: bool,
     /// The time up to which a standby had the cluster's writes when it took its place.
     pub replaced_ms: Option<u64>,
-    /// The latest time that the records can have. It is `None` below feature level 5.
+    /// The latest time that the records can have. It is `None` for segments of version 1.
     pub records_ms: Option<u64>,
     pub(super) base: BaseId,
     /// The bases to fall back on, in order.

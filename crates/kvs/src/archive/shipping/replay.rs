@@ -53,7 +53,7 @@ pub enum ReplayProgress {
 pub struct Replayed {
     /// The time of the archive's entities and files.
     pub time_ms: u64,
-    /// It has all writes of records before this time, and may have later ones. Below feature level 5, that is the time of the base.
+    /// It has all writes of records before this time, and may have later ones. In version 1, that is the time of the base.
     pub records_ms: u64,
     /// The short id of the cluster.
     pub cluster: String,

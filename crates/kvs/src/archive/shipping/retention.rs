@@ -124,7 +124,7 @@ impl Repository {
                 // The first base of the current chain may be in progress.
                 None => !(segment.is_in_chain_of(&current) && ring.shipping().is_on),
             };
-        // Below feature level 5, a chain without a base is not in the history.
+        // A chain of version 1 without a base is not in the history.
         let is_own = |it: &SegmentId| {
             claims.owns(it) || !claims.is_forked && (it.cluster != current.cluster || *it < current)
         };

@@ -20,7 +20,6 @@ use kvs::archive::shipping::{
     ShippingError, ShippingStatus, Standby, StandbyConfig, Storage, Until,
 };
 use kvs_core::env::Background;
-use kvs_rng::layout::Level;
 use kvs_testkit::until;
 use parking_lot::Mutex;
 use tempfile::TempDir;

@@ -8,8 +8,7 @@
 //! - It reads every blob to show it to the compaction filter. So with many blobs, only manual compactions drop expired
 //!   rows. `audit` and the [`Reclaimer`](crate::engine::reclaim::Reclaimer) start those.
 //!
-//! A ring writes blob files from feature level 5 on. An engine doesn't know the level while it opens, so it always starts
-//! without them. `check` verifies a blob file.
+//! An engine opens without blob files, and its first maintenance turns them on. `check` verifies a blob file.
 
 mod audit;
 mod check;
@@ -27,7 +26,7 @@ use rocksdb::{DB, DBCompressionType, Options, properties};
 use super::compaction::Purpose;
 use super::family;
 use crate::engine::reclaim::GARBAGE_SHARE_MIN;
-use crate::engine::{Engine, EngineError, EngineResult, expiry};
+use crate::engine::{EngineError, EngineResult, expiry};
 use crate::format::envelope::Envelope;
 use crate::format::stored_key::RowKind;
 pub(super) use check::BlobCheck;
@@ -51,8 +50,6 @@ pub(super) fn configure(options: &mut Options) {
 /// The state that the engine shares with its compaction filters.
 #[derive(Default)]
 pub(super) struct BlobState {
-    /// Whether the ring's level includes blob files.
-    is_allowed: AtomicBool,
     is_enabled: AtomicBool,
     /// Whether there were few blobs at the last [measurement](Self::measure).
     are_few: AtomicBool,
@@ -65,18 +62,9 @@ pub(super) struct BlobState {
 }
 
 impl BlobState {
-    pub(super) fn allow(&self) {
-        self.is_allowed.store(true, Relaxed);
-    }
-
-    /// Turns blob files on, unless the `engine` of `db` belongs to a node that has never allowed them.
-    pub(super) fn enable(&self, engine: &dyn Engine, db: &DB) -> EngineResult<()> {
+    /// Turns blob files on.
+    pub(super) fn enable(&self, db: &DB) -> EngineResult<()> {
         if self.is_enabled.load(Relaxed) {
-            return Ok(());
-        }
-        let is_allowed =
-            self.is_allowed.load(Relaxed) || Usage::of(db, &RowKind::ALL)?.blob_files > 0;
-        if !is_allowed && expiry::may_belong_to_node(engine) {
             return Ok(());
         }
         for kind in RowKind::ALL {

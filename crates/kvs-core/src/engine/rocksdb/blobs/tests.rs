@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use super::super::{RocksDb, Tuning};
 use super::*;
 use crate::engine::tests::{all, create, delete, get, put};
-use crate::engine::{Wait, WriteSet};
+use crate::engine::{Engine, Wait, WriteSet};
 use crate::env::{Random, SeededRandom};
 use crate::format::envelope::Envelope;
 
@@ -70,18 +70,6 @@ fn counted(db: &RocksDb, ticker: Ticker) -> u64 {
 /// Returns the size of the live files, in values.
 fn stored(db: &RocksDb) -> u64 {
     db.stats().tables_bytes.unwrap() / VALUE_BYTES
-}
-
-#[test]
-fn a_node_writes_blob_files_only_once_they_are_allowed() {
-    let (_dir, db) = create(|path| RocksDb::open(path, Tuning::default()));
-    put(&db, &[RowKind::Meta as u8], b"identity").unwrap();
-    for (n, files) in [(0, 0), (1, 1)] {
-        reclaim(&db);
-        fill(&db, n..n + 1, |_| false);
-        assert_eq!(list(db.database.writable().unwrap(), RowKind::Entity).unwrap().len(), files);
-        db.allow_blob_files();
-    }
 }
 
 #[test]

@@ -63,7 +63,7 @@ impl Cluster {
                         events.push_back((id, Event::Persisted { upto: number }));
                     }
                     Action::Page { to, epoch, layout, position, page, .. } => {
-                        let last = page == 2;
+                        let last = page_index(page) == 2;
                         let message = Message::Install { epoch, layout, position, page, last };
                         events.push_back((to, Event::Message { from: id, message }));
                     }
@@ -236,7 +236,6 @@ fn a_delayed_page_does_not_continue_a_restarted_snapshot() {
     cluster.feed(1, Event::Trim);
     let mut replica = cluster.cores.remove(&node(3)).unwrap();
     let owner = cluster.cores.get_mut(&node(1)).unwrap();
-    owner.separate_transfers();
     let mut next_page = |event| {
         let mut actions = Vec::new();
         owner.handle(event, &mut actions);

@@ -76,8 +76,6 @@ pub struct Setting {
     pub refusals: bool,
     /// The number of pages in a snapshot.
     pub pages: u64,
-    /// Has no effect, because a ring can't contain the first release.
-    pub first_release: Vec<NodeId>,
 }
 
 impl Setting {
@@ -99,7 +97,6 @@ impl Setting {
             repeats: true,
             refusals: true,
             pages: 1,
-            first_release: Vec::new(),
         }
     }
 

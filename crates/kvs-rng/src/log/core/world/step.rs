@@ -414,8 +414,8 @@ fn start(
         .with_limits(setting.limits)
         .bound_until(bound);
     // With single pages, the numbers would only multiply the states.
-    if setting.pages > 1 {
-        core.separate_transfers();
+    if setting.pages == 1 {
+        core.pages_per_transfer = 0;
     }
     let (view, synced) = (disk.clone(), disk.clone());
     let unwritten = std::collections::VecDeque::new();

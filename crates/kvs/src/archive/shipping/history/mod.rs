@@ -8,7 +8,7 @@
 //! log/history/CLUSTER.promotion          the standby that has replaced the cluster
 //! ```
 //!
-//! The files hold JSON, and retention never deletes them. A chain from before feature level 5 has none, and follows the one
+//! The files hold JSON, and retention never deletes them. A chain that began in version 1 has none, and follows the one
 //! before it. `lineage` derives the forks of one cluster.
 
 mod lineage;
@@ -94,7 +94,7 @@ impl History {
 }
 
 impl Cluster {
-    /// Returns when the cluster began to ship, or 0 if that is unknown. A chain from before feature level 5 has no origin, so
+    /// Returns when the cluster began to ship, or 0 if that is unknown. A chain that began in version 1 has no origin, so
     /// only the cluster's very first base can tell.
     pub(super) fn began_ms(&self) -> u64 {
         let is_first = |it: &BaseId| it.after.chain == 1 && it.after.number <= FIRST_BASE_MAX;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use kvs_rng::layout::Level;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::chain::Break;
@@ -47,7 +46,7 @@ impl Shipper {
         let (repository, (node, layout)) = (self.repository()?, self.task.ring()?);
         let mut cluster = repository.history_of(&start.cluster).await?;
         let (state, lineage) = (layout.shipping(), &mut cluster.lineage);
-        if layout.level() >= Level::V5 && state.chain == start.chain {
+        if state.chain == start.chain {
             if lineage.is_closed(start.chain) {
                 let reason = "an operator has chosen another side of the fork, but this copy is still running".to_owned();
                 return Ok(Some(Break::Fork { reason, is_contested: true }));
@@ -120,7 +119,7 @@ impl Shipper {
         losses.retain(|loss| !before.losses.contains(loss));
         let needs_base = !losses.is_empty()
             || usable.last().copied() != bases.last()
-            || !has_record_log && self.task.ring()?.1.level() >= Level::V5
+            || !has_record_log
             || before.outdated.as_ref() == bases.last();
         if let Some(loss) = losses.first() {
             self.report_gap(loss.clone());
@@ -130,7 +129,6 @@ impl Shipper {
         self.task.update(|it| {
             (it.from_ms, it.base_ms) =
                 (usable.first().map(|it| it.time_ms), usable.last().map(|it| it.time_ms));
-            // A node of release 0.1.2 reports this field as it is.
             it.records_ms = it.base_ms;
             (it.hole, it.losses, it.has_record_log) = (hole, losses, has_record_log);
             it.outdated = bases.last().filter(|_| needs_base).cloned();

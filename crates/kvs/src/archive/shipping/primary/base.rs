@@ -49,7 +49,7 @@ impl Shipper {
             refused("the destination has no segment yet; all nodes must reach the same one")
         })?;
         // All writes of records that the snapshot lacks are in the log only if that had them before.
-        let extension = last.records_ms.map(|ms| self.extension(0, ms, 0)).transpose()?.flatten();
+        let extension = last.records_ms.map(|ms| self.extension(0, ms, 0));
         let mut writer = ArchiveWriter::create(path, kvs.reserve_guard().await?).await?;
         writer.is_base = true;
         writer.cluster_id = Some(layout.cluster().to_string());

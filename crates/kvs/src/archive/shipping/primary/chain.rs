@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use kvs_core::DbaError;
 use kvs_rng::hash::Bucket;
-use kvs_rng::layout::{Layout, Level, Shipping};
+use kvs_rng::layout::{Layout, Shipping};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::peers::Request;
@@ -44,7 +44,7 @@ pub(super) struct Tail {
     pub(super) checksum: Checksum,
     /// The time up to which the segment has all writes, without the watermark.
     pub(super) segment_ms: u64,
-    /// `None` below feature level 5.
+    /// `None` for a segment of version 1.
     pub(super) records_ms: Option<u64>,
     /// The time of the records in the last round, which an idle ring may not have stored.
     pub(super) checked_ms: u64,
@@ -169,11 +169,10 @@ impl Shipper {
         Ok(Some(tail))
     }
 
-    /// Returns whether the ring knows this process as a writer, or needs no writers at its level.
+    /// Returns whether the ring knows this process as a writer.
     pub(super) fn is_writer(&self) -> Result<bool> {
         let (_, layout) = self.task.ring()?;
-        Ok(layout.level() < Level::V5
-            || Primary::of(layout.shipping())?.writers.contains(&self.peers.writer))
+        Ok(Primary::of(layout.shipping())?.writers.contains(&self.peers.writer))
     }
 
     /// Returns whether a member is `writer`, or has heard from it since that member started.
@@ -244,13 +243,11 @@ impl Shipper {
         if layout.is_standby() && !layout.is_stopped_primary() {
             return Err(DbaError::Standby.into());
         }
-        let mut next = Shipping { chain: origin.chain, is_on: true, ..state.clone() };
+        let next = Shipping { chain: origin.chain, is_on: true, ..state.clone() };
         let start = SegmentId { chain: origin.chain, ..SegmentId::start_of(layout) };
-        if layout.level() >= Level::V5 {
-            let mut primary = Primary { origin: Some(origin), ..Primary::of(state)? };
-            primary.add_writer(self.peers.writer);
-            next = primary.stored_in(&next)?;
-        }
+        let mut primary = Primary { origin: Some(origin), ..Primary::of(state)? };
+        primary.add_writer(self.peers.writer);
+        let next = primary.stored_in(&next)?;
         self.task.update(|status| status.last = start);
         self.task.ring()?.0.set_shipping(state.clone(), next).await?;
         self.task.update(|it| {

@@ -1,4 +1,4 @@
-//! What the shippers of a ring ask each other, from feature level 5 on.
+//! What the shippers of a ring ask each other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join;
 use kvs_rng::identity::NodeId;
-use kvs_rng::layout::Level;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -89,7 +88,7 @@ impl Peers {
         let (Some(node), Ok(encoded)) = (self.task.kvs.node(), json(&request)) else {
             return BTreeMap::new();
         };
-        let others = SERVICE.call_all(Some(node).filter(|it| it.has_level(Level::V5)), &encoded);
+        let others = SERVICE.call_all(Some(node), &encoded);
         let others = others.map(|(id, reply)| (id, reply.ok())).collect::<Vec<_>>();
         let (own, mut replies) = join(self.reply(&request), others).await;
         replies.push((node.id(), own));

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use kvs_core::env::blocking;
 use kvs_macros::boxed;
-use kvs_rng::layout::{Layout, Level, Shipping};
+use kvs_rng::layout::{Format, Layout, Shipping};
 use kvs_rng::log::shipping::{Round, RoundError, Run, ShippedEntry};
 use kvs_rng::node::Node;
 use parking_lot::Mutex;
@@ -21,7 +21,6 @@ use super::peers::{Peers, Request};
 use super::status::ShippingStatus;
 use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::{self, BaseId, Extension, Header, SEGMENT_BYTES, SegmentId};
-use crate::archive::shipping::intents::has_steps;
 use crate::archive::shipping::repository::Repository;
 use crate::jobs::singleton::Singleton;
 use crate::kvs::Kvs;
@@ -161,21 +160,15 @@ impl Shipper {
         Ok(bases)
     }
 
-    /// Returns what the objects of this node add to their headers, from feature level 5 on.
+    /// Returns what the objects of this node add to their headers.
     pub(super) fn extension(
         &self,
         earlier_records_ms: u64,
         records_ms: u64,
         due_ms: u64,
-    ) -> Result<Option<Extension>> {
-        let (level, writer) = (self.task.ring()?.1.level(), self.peers.writer);
-        Ok((level >= Level::V5).then_some(Extension {
-            level: level.number(),
-            writer,
-            records_ms,
-            due_ms,
-            earlier_records_ms,
-        }))
+    ) -> Extension {
+        let (format, writer) = (Format::LATEST.number(), self.peers.writer);
+        Extension { format, writer, records_ms, due_ms, earlier_records_ms }
     }
 
     async fn attempt(&self) -> Result<()> {
@@ -301,17 +294,9 @@ impl Shipper {
             offsets: round.offsets.clone(),
         };
         let extension =
-            self.extension(tail.checked_ms, records_ms, round.until_ms + millis(INTERVAL))?;
-        // The level may have been raised during the round.
-        if extension.is_some() && !self.is_writer()? {
-            return Ok(false);
-        }
-        // Other nodes may have reached level 5 before this one. A reader of version 1 would tear their transactions.
-        if extension.is_none() && has_steps(&runs)? {
-            return Ok(false);
-        }
+            Some(self.extension(tail.checked_ms, records_ms, round.until_ms + millis(INTERVAL)));
         // Otherwise a power failure could take shipped entries from the ring, which would fork its history.
-        if extension.is_some() && header.ends_round && !runs.is_empty() {
+        if header.ends_round && !runs.is_empty() {
             self.peers.ask::<()>(Request::Sync).await;
         }
         let (encoded, header) =
@@ -361,7 +346,7 @@ impl Shipper {
         };
         // Without entries, the time of the records holds for the whole round.
         let extension =
-            self.extension(records_ms, records_ms, round.until_ms + millis(pause + INTERVAL))?;
+            Some(self.extension(records_ms, records_ms, round.until_ms + millis(pause + INTERVAL)));
         let (bytes, _) = format::encode(&header, extension, &[])?;
         idle.is_versioned = repository.replace(&id.watermark_name(), bytes).await?;
         idle.due = Instant::now() + pause;

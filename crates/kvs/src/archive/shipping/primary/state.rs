@@ -1,4 +1,4 @@
-//! What a primary keeps in its layout, from feature level 5 on.
+//! What a primary keeps in its layout.
 
 use serde::{Deserialize, Serialize};
 

@@ -16,7 +16,7 @@ pub struct ShippingStatus {
     pub from_ms: Option<u64>,
     /// The time up to which all writes are stored.
     pub until_ms: Option<u64>,
-    /// The time up to which the records are stored. Below feature level 5, that is the time of the newest base.
+    /// The time up to which the records are stored. Until they are in the log, that is the time of the newest base.
     pub records_ms: Option<u64>,
     /// The time of the newest base.
     pub base_ms: Option<u64>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use kvs_macros::boxed;
-use kvs_rng::layout::{Layout, Level, Shipping};
+use kvs_rng::layout::{Layout, Shipping};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::peers::Request;
@@ -62,8 +62,7 @@ impl Shipper {
         let mut problem = None;
         let ship = async {
             let (mut wanted_ms, mut available) = (self.task.kvs.now_ms(), Instant::now());
-            // A shipper of release 0.1.2 doesn't hurry.
-            let mut rounds = if self.task.ring()?.0.has_level(Level::V5) { ROUNDS } else { 1 };
+            let mut rounds = ROUNDS;
             while available.elapsed() < UNAVAILABLE_MAX {
                 let start = SegmentId::start_of(&self.task.ring()?.1);
                 let look = async {
@@ -117,9 +116,6 @@ impl Shipper {
                 Some(format!("its writes are stopped for cluster {} already", stop.successor))
             }
             None if layout.is_standby() => Some("it is a standby".to_owned()),
-            None if layout.level() < Level::V5 => {
-                Some("it needs feature level 5; run `kvs ring upgrade`".to_owned())
-            }
             None if self.repository().is_err() => {
                 Some("this node has no continuous backup".to_owned())
             }
@@ -209,10 +205,7 @@ impl Shipper {
     pub(super) async fn obey_promotion(&self) -> Result<()> {
         // The layout is read first, so that this fails if an operator resumes the writes concurrently.
         let (_, layout) = self.task.ring()?;
-        if layout.level() < Level::V5
-            || !layout.shipping().is_on
-            || self.write_stop().is_some_and(|it| it.is_promoted)
-        {
+        if !layout.shipping().is_on || self.write_stop().is_some_and(|it| it.is_promoted) {
             return Ok(());
         }
         let (repository, cluster) = (self.repository()?, SegmentId::start_of(&layout).cluster);

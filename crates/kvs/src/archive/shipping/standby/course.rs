@@ -3,6 +3,7 @@
 //! A standby follows its own line of chains. It moves to another side of a fork only after an operator's choice, and to the
 //! primary's successor only if that has all of the standby's data.
 
+use kvs_rng::layout::Format;
 use std::time::Duration;
 
 use kvs_rng::log::shipping::ShippedEntry;
@@ -69,7 +70,7 @@ impl Follower<'_> {
     pub(super) async fn start_from(&self, base: BaseId, damaged: Option<BaseId>) -> Result<()> {
         // A damaged base is replaced when it is loaded.
         if let Some(stored) = intact(self.repository.base(&base).await)? {
-            self.check_level(stored.extension)?;
+            check_format(stored.extension)?;
             let (theirs, ours) = (stored.header.hashing, self.writer.hashing);
             if theirs.has_groups() != ours.has_groups() {
                 return Err(refused(
@@ -95,18 +96,6 @@ impl Follower<'_> {
             source.damaged.drain(..source.damaged.len().saturating_sub(DAMAGED_MAX));
         };
         self.task.change(self.writer.id, Some(self.writer.id + 1), start).await
-    }
-
-    /// Refuses an object whose rows this ring might misread.
-    pub(super) fn check_level(&self, extension: Option<Extension>) -> Result<()> {
-        let (theirs, ours) =
-            (extension.map_or(0, |it| it.level), self.task.ring()?.1.level().number());
-        if theirs > ours {
-            return Err(refused(format!(
-                "the primary has feature level {theirs}, but this standby has {ours}; upgrade its nodes, and run `kvs ring upgrade`"
-            )));
-        }
-        Ok(())
     }
 
     /// Reports forks, and returns a base once the standby has to leave the chain of `base`.
@@ -245,4 +234,15 @@ fn only_line(cluster: &Cluster) -> Vec<BaseId> {
         [head] => cluster.bases_of(&cluster.lineage.line(head)),
         _ => Vec::new(),
     }
+}
+
+/// Refuses an object whose rows this release might misread.
+pub(super) fn check_format(extension: Option<Extension>) -> Result<()> {
+    let (theirs, ours) = (extension.map_or(0, |it| it.format), Format::LATEST.number());
+    if theirs > ours {
+        return Err(refused(format!(
+            "the primary writes format {theirs}, but this release only reads formats up to {ours}; upgrade the standby"
+        )));
+    }
+    Ok(())
 }

@@ -295,7 +295,7 @@ impl Follower<'_> {
             (Markers::new(), u64::MAX, (reached.index == DONE).then_some(reached.time_ms));
         loop {
             let segment = self.await_segment(next, idle_after_ms.take(), *previous).await?;
-            self.check_level(segment.extension)?;
+            super::course::check_format(segment.extension)?;
             if segment.header.id == *next {
                 self.repository.check_link(previous, &segment)?;
             }
@@ -360,7 +360,7 @@ impl Follower<'_> {
         lineage.add_own(id.chain);
         let continuation =
             lineage.chains().find(|it| *it > id.chain && lineage.line(*it).contains(&id.chain));
-        // Below feature level 5, the history has a chain only once it has a base.
+        // The history has a chain of version 1 only once it has a base.
         let unknown =
             SegmentId { chain: lineage.chains().next_back().unwrap_or(id.chain) + 1, ..id.at(0) };
         match continuation {

@@ -212,7 +212,7 @@ impl Singleton<StandbyStatus> {
         let Some(base) = &source.base else { return Ok(Fence::Skipped) };
         let (last, recorded_ms) = (base.after.at(source.last_segment), self.kvs.now_ms());
         let succession = Succession { successor, last, time_ms, recorded_ms };
-        // A primary below feature level 5 would ignore the promotion, and then obey it after its upgrade.
+        // A primary that writes version 1 would ignore the promotion, and then obey it after its upgrade.
         let is_skipped = source.is_rehearsal || !source.has_record_log;
         let mut fence = if is_skipped { Fence::Skipped } else { Fence::Pending };
         let record = async {

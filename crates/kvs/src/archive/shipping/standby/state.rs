@@ -31,7 +31,7 @@ pub enum StandbyPhase {
     /// It has no base yet, or its follower hasn't reported since this node started.
     #[default]
     Waiting,
-    /// It is loading a base, so reads are refused. Below feature level 5, they miss keys.
+    /// It is loading a base, so reads are refused.
     Loading,
     /// It is applying segments.
     Following,
@@ -53,7 +53,7 @@ pub struct StandbyStatus {
     pub chain: Option<u64>,
     /// The primary's time that all entities and files have reached.
     pub time_ms: Option<u64>,
-    /// The time of the records. With a primary below feature level 5, that is the time of the last base.
+    /// The time of the records. If the log lacks them, that is the time of the last base.
     pub records_ms: Option<u64>,
     /// The time since `time_ms`, including the delay and the lag of shipped records, or else since this node started. While the
     /// primary is idle, it counts from its next report.
@@ -92,7 +92,7 @@ impl Status for StandbyStatus {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Fence {
-    /// It doesn't: the promotion is a rehearsal or had no base, or one of the clusters is below feature level 5.
+    /// It doesn't: the promotion is a rehearsal or had no base, or the backup has only segments of version 1.
     #[default]
     Skipped,
     /// The promotion is recorded in the primary's backup.

@@ -1,4 +1,4 @@
-//! The commands of feature level 3.
+//! The commands that release 0.1.1 added, mostly for collections and boards.
 
 use super::*;
 
@@ -111,11 +111,4 @@ fn corrections_and_leagues_have_a_stable_encoding() {
         assert_eq!(command.to_bytes().unwrap(), bytes, "{command:?}");
         assert_eq!(Command::from_bytes(&bytes).unwrap(), command);
     }
-}
-
-#[test]
-fn the_level_check_has_a_stable_encoding() {
-    let check = Command::Key(KeyCommand::CheckLevel3);
-    assert_eq!(check.to_bytes().unwrap(), [1, 21, 9]);
-    assert!(check.is_query() && check.since() == kvs_core::entity::operation::Since::Level3);
 }

@@ -1,6 +1,4 @@
-//! The commands of feature level 5.
-
-use kvs_core::entity::operation::Since;
+//! The commands for exact indexes, winners, and the outboxes of deleted entities.
 
 use super::*;
 
@@ -15,7 +13,6 @@ fn table_commands_have_a_stable_encoding() {
     ] {
         let command = Command::Table(command);
         assert_eq!(command.to_bytes().unwrap(), [&[1, 13], bytes].concat());
-        assert_eq!(command.since(), Since::Level5);
     }
 }
 
@@ -24,7 +21,6 @@ fn the_listing_of_remnants_has_a_stable_encoding() {
     let (command, bytes) = (Command::Remnants { place: Place::part(3) }, [1, 30, 3, 0]);
     assert_eq!(command.to_bytes().unwrap(), bytes);
     assert!(Command::is_listing(&bytes) && command.is_query());
-    assert_eq!(command.since(), Since::Level5);
 }
 
 #[test]
@@ -38,7 +34,6 @@ fn the_winners_of_a_board_have_a_stable_encoding() {
     ] {
         let command = Command::Board(command);
         assert_eq!(command.to_bytes().unwrap(), [&[1, 22], bytes].concat());
-        assert_eq!(command.since(), Since::Level5);
     }
 }
 
@@ -50,5 +45,4 @@ fn retiring_a_build_has_a_stable_encoding() {
         replaces: true,
     });
     assert_eq!(command.to_bytes().unwrap(), [1, 28, 9, 7, 8, 1]);
-    assert_eq!(command.since(), Since::Level5);
 }

@@ -1,4 +1,4 @@
-//! The commands of feature level 4.
+//! The commands for running a league.
 
 use kvs_core::Value;
 use kvs_sort::internal::{ClosedEntries, LeagueQuery, Reseating};
@@ -40,15 +40,5 @@ fn board_commands_have_a_stable_encoding() {
     for (command, bytes) in commands {
         let command = Command::Board(command);
         assert_eq!(command.to_bytes().unwrap(), [vec![1, 22], bytes.concat()].concat());
-        assert_eq!(command.since(), kvs_core::entity::operation::Since::Level4);
     }
-}
-
-#[test]
-fn an_owner_that_lacks_the_command_leads_to_advice() {
-    let error = Command::from_bytes(&[1, 22, 127]).unwrap_err();
-    let reply = crate::reply::Answer::from(crate::registry::Failure::from(error)).into_bytes();
-    let failure = crate::reply::Answer::from_bytes(reply).take::<()>().unwrap_err();
-    let failure = failure.explained(kvs_core::entity::operation::Since::Level4);
-    assert!(failure.to_string().contains("kvs ring upgrade"), "{failure}");
 }
