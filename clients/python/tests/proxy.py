@@ -15,7 +15,7 @@ class Proxy(ThreadingTCPServer):
     """Each connection is cut once the node has sent more bytes than this."""
     cuts = 0
     can_multiplex = True
-    """False imitates a node of 0.1.1."""
+    """False imitates a proxy that finds every request for several views too large."""
 
     def __init__(self, node: str) -> None:
         super().__init__(("127.0.0.1", 0), BaseRequestHandler)
@@ -30,8 +30,11 @@ class Proxy(ThreadingTCPServer):
         with socket.create_connection(self._node) as node, suppress(OSError):
             while data := (source := select.select([request, node], [], [])[0][0]).recv(1 << 16):
                 if source is request:
-                    if not self.can_multiplex:
-                        data = data.replace(b"POST /v1/events", b"PUT /v1/events")
+                    if not self.can_multiplex and data.startswith(b"POST /v1/events"):
+                        request.sendall(b"HTTP/1.1 413 \r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
+                        while request.recv(1 << 16):
+                            pass
+                        return
                     if data.startswith((b"GET /v1/events", b"POST /v1/events")):
                         self.streams.add(request)
                     node.sendall(data)

@@ -148,7 +148,7 @@ def test_views_do_not_wait_for_an_unavailable_one(reader: Kvs, monkeypatch: pyte
     wait_until(lambda: first.connected)
 
 
-def test_views_separate_until_their_node_is_upgraded(kvs: Kvs, reader: Kvs, name: str, proxy: Proxy) -> None:
+def test_views_separate_while_they_are_too_large(kvs: Kvs, reader: Kvs, name: str, proxy: Proxy) -> None:
     proxy.can_multiplex = False
     views = [reader.feed(name).live(last).start() for last in (1, 2)]
     with pytest.raises(AuthError, match="secret"):
@@ -160,12 +160,6 @@ def test_views_separate_until_their_node_is_upgraded(kvs: Kvs, reader: Kvs, name
         stream.shutdown(socket.SHUT_RDWR)
     kvs.feed(name).add("b")
     wait_until(lambda: shown(*views) == ["b", "b,a"] and len(proxy.streams) == 1)
-
-
-def test_views_prefer_an_upgraded_node(urls: list[str], name: str, proxy: Proxy) -> None:
-    proxy.can_multiplex = False
-    with Kvs([proxy.url, urls[1]], password=PASSWORD) as kvs, kvs.board(name).live():
-        assert not proxy.streams
 
 
 def test_a_slow_view_reloads(kvs: Kvs, reader: Kvs, name: str, monkeypatch: pytest.MonkeyPatch) -> None:

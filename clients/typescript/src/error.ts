@@ -33,7 +33,7 @@ type Details = Partial<Omit<KvsError, "code" | "name" | "message" | "stack">> & 
 export class KvsError extends Error {
   override readonly name = "KvsError";
   readonly code: ErrorCode;
-  /** The stable code in a node's response, which is more specific. Nodes of 0.1.1 send none, and later releases may add codes. */
+  /** The stable code in a node's response, which is more specific. Later releases may add codes. */
   readonly serverCode: Schemas["ErrorCode"] | undefined;
   /** The index of the transaction's step that a node has refused, from 0. */
   readonly step: number | undefined;

@@ -56,7 +56,7 @@ export function buildRequest<Id extends OperationId>(
   const query = searchParams({ ...args.query, db, max_age });
 
   const idempotencyKey = isWrite && !args.isRead ? (options.idempotencyKey ?? randomId()) : undefined;
-  const headers = new Headers(idempotencyKey === undefined ? {} : keyHeaders(idempotencyKey));
+  const headers = new Headers(idempotencyKey === undefined ? {} : { "idempotency-key": keyHeader(idempotencyKey) });
   try {
     for (const [name, value] of Object.entries(args.headers ?? {})) if (value !== undefined) headers.set(name, value);
   } catch (error) {
@@ -76,19 +76,16 @@ export function searchParams(parameters: object): URLSearchParams {
   return query;
 }
 
-/**
- * Escapes an idempotency key that a header can't hold, as the Python client does. The quotes preserve spaces at its ends.
- *
- * That client also escapes `%` in other keys. Retries must survive an upgrade, so both keep their spelling, and send the same alias.
- */
-function keyHeaders(key: string): Record<string, string> {
-  const escaped = /[^ -~]/.test(key) ? key.replace(/%|[^ -~\p{Surrogate}]/gu, encodeURIComponent) : key;
-  if (!/^[ -~]{1,255}$/.test(escaped))
+/** Escapes an idempotency key, because a header can't hold every character. The quotes preserve spaces at its ends. */
+function keyHeader(key: string): string {
+  const escaped = key.replace(/%|[^ -~\p{Surrogate}]/gu, encodeURIComponent);
+  // Escaping `%` must not make a valid key too long.
+  const text = [escaped, key].find((it) => /^[ -~]{1,255}$/.test(it));
+  if (text === undefined)
     throw invalid(
       "an idempotency key must be text of 1 to 255 bytes, where a byte outside printable ASCII counts as 3",
     );
-  const headers = { "idempotency-key": `"${escaped}"` };
-  return escaped === key && key.includes("%") ? { ...headers, "idempotency-alias": `"${key}"` } : headers;
+  return `"${text}"`;
 }
 
 /** `fetch` resolves `.` and `..` even if they are escaped, which would address another route. */

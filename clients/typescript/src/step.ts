@@ -54,10 +54,8 @@ export type Results<Steps extends readonly Step[]> = {
 };
 
 export function checkStep(target: Schemas["StepTarget"], condition: Condition<unknown>): Step<undefined> {
-  const { atLeast = null, atMost, ...others } = condition as { atLeast?: number; atMost?: number };
-  // A node of 0.1.2 refuses `at_most`, even if it is null.
-  const range = atMost === undefined ? { at_least: atLeast } : { at_least: atLeast, at_most: atMost };
-  return new Step({ check: { ...others, ...range, ...target } }, () => undefined);
+  const { atLeast = null, atMost = null, ...others } = condition as { atLeast?: number; atMost?: number };
+  return new Step({ check: { ...others, at_least: atLeast, at_most: atMost, ...target } }, () => undefined);
 }
 
 /** Returns a step whose result is whether it has counted an item. */

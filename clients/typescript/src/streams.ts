@@ -1,14 +1,13 @@
 // The streams that a client's live views share.
 //
 // A stream's views are fixed by its request, so it reconnects when a view opens or closes. Each view then resumes at
-// its own position. If no node can multiplex, each view gets a stream of its own, and later tries to share again.
+// its own position. If the views are too large for one request, each gets a stream of its own, and later tries to share again.
 
 import { Refusal } from "./attempt.js";
 import type { KvsError } from "./error.js";
-import { type Connection, connectSingle, type ServerEvent } from "./events.js";
+import { type Connection, connect, connectSingle, type ServerEvent } from "./events.js";
 import type { Inbox } from "./inbox.js";
-import { connectMultiplexed } from "./multiplex.js";
-import type { Options } from "./request.js";
+import { type Options, searchParams } from "./request.js";
 import { backoffMs, pause, type Transport } from "./transport.js";
 
 /** A node's limit for the views in a stream. */
@@ -31,7 +30,7 @@ export async function follow(transport: Transport, inbox: Inbox): Promise<void> 
   }
 }
 
-/** Serves one view until its connection breaks, as it does when the node is upgraded, or for `SINGLE_MS`. */
+/** Serves one view until its connection breaks, or for `SINGLE_MS`. */
 async function followSingle(transport: Transport, inbox: Inbox): Promise<void> {
   const { topic, position, signal } = inbox;
   const onRetry = (error: KvsError): void => inbox.interrupt(error);
@@ -71,7 +70,7 @@ class Stream {
     return this.#inboxes.size >= VIEWS_MAX;
   }
 
-  /** Adds a view, and resolves once it has closed or no node can multiplex. */
+  /** Adds a view, and resolves once it has closed or needs a stream of its own. */
   serve(inbox: Inbox): Promise<void> {
     this.#hasChanged = true;
     this.#reconnectIfDue();
@@ -121,9 +120,13 @@ class Stream {
     for (const inbox of this.#inboxes.keys()) this.#release(inbox);
   }
 
+  /** Returns undefined if the views are too large. The id of an event is `index of its view:position`. */
   #connect(inboxes: Inbox[], options: Options): Promise<Connection | undefined> {
-    const topics = inboxes.map((it) => ({ ...it.topic, last_event_id: it.position }));
-    return connectMultiplexed(this.#transport, topics, options);
+    const views = inboxes.map((it) => String(searchParams({ ...it.topic, last_event_id: it.position })));
+    return connect(this.#transport, "stream_views", { json: { views } }, options).catch((error: KvsError) => {
+      if (error.status === 413) return undefined;
+      throw error;
+    });
   }
 
   #interrupt(error: KvsError): void {

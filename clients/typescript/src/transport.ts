@@ -36,10 +36,6 @@ export class Transport {
       this.#routing = new Routing(this.#nodes, (node) => this.#fetchHint(node));
   }
 
-  get nodeCount(): number {
-    return this.#nodes.length;
-  }
-
   /** How long a call may take by default. */
   get timeoutMs(): number {
     return this.#options.timeoutMs ?? TIMEOUT_MS;
@@ -131,7 +127,7 @@ export class Transport {
   }
 
   /** Stops routing to `node`. If that is the current node, moves to the next one. */
-  avoid(node: string = this.#node): void {
+  avoid(node: string): void {
     this.#routing?.forget(node);
     if (this.#node === node) this.#current = (this.#current + 1) % this.#nodes.length;
   }

@@ -25,7 +25,7 @@ async function observed(t: TestContext, options: Partial<KvsOptions> = {}) {
     }
     return from.pipe(to);
   });
-  return { reader: client({ nodes: [url], ...options }), streams, wire, url };
+  return { reader: client({ nodes: [url], ...options }), streams, wire };
 }
 
 test("shared views get only their own events, and resume together", async (t) => {
@@ -152,31 +152,22 @@ test("shared views don't wait for an unavailable one", async (t) => {
   await becomes(states, ["live", "connecting no quorum", "closed no quorum"]);
 });
 
-for (const [name, refuse] of Object.entries({
-  "a status": (to: ServerResponse) => to.writeHead(403).end(),
-  "a network failure, as in a browser": (to: ServerResponse) => to.destroy(),
-})) {
-  test(`shared views separate until the upgrade of a node that refuses with ${name}`, async (t) => {
-    const token = await issueToken(TOKEN_KEY, { prefixes: ["old/"] });
-    const [{ reader, streams, wire, url }, { signal }] = [await observed(t, { token }), t];
-    wire.refusePost = refuse;
-    const feed = kvs.feed(`old/${name}`);
-    const views = await Promise.all([1, 2].map((last) => reader.feed(feed.name).live({ last, signal }).ready()));
-    const shown = () => [...views.map((it) => values(it.entries).join()), streams.size];
-    await fails(reader.feed("secret").live().ready(), "forbidden");
-    await feed.add("a");
-    await becomes(shown, ["a", "a", 2]);
+test("shared views separate while they are too large", async (t) => {
+  const token = await issueToken(TOKEN_KEY, { prefixes: ["large/"] });
+  const [{ reader, streams, wire }, { signal }] = [await observed(t, { token }), t];
+  wire.refusePost = (to) => to.writeHead(413).end();
+  const feed = kvs.feed("large/feed");
+  const views = await Promise.all([1, 2].map((last) => reader.feed(feed.name).live({ last, signal }).ready()));
+  const shown = () => [...views.map((it) => values(it.entries).join()), streams.size];
+  await fails(reader.feed("secret").live().ready(), "forbidden");
+  await feed.add("a");
+  await becomes(shown, ["a", "a", 2]);
 
-    const upgraded = await observed(t);
-    const mixed = client({ nodes: [url, url, upgraded.url], token });
-    same((await mixed.board("old/board").live({ signal }).ready()).node, upgraded.url);
-
-    wire.refusePost = undefined;
-    for (const stream of streams) stream.destroy();
-    await feed.add("b");
-    await becomes(shown, ["b", "b,a", 1]);
-  });
-}
+  wire.refusePost = undefined;
+  for (const stream of streams) stream.destroy();
+  await feed.add("b");
+  await becomes(shown, ["b", "b,a", 1]);
+});
 
 test("shared views don't wait for a slow one, which reloads", async (t) => {
   const { reader, wire } = await observed(t, { attemptTimeoutMs: 120_000 });

@@ -31,7 +31,7 @@ export async function transactions(kvs: Kvs): Promise<[boolean, number | undefin
   return [isNew, car?.wins, version];
 }
 
-/** Without a declaration of `ReplyTypes`, replies have the types of 0.1.2. */
+/** Without a declaration of `ReplyTypes`, replies may have bigints and bytes. */
 export async function bigintsAndBytes(kvs: Kvs, sent: Schemas["SubmitResult"], score: bigint[]): Promise<unknown[]> {
   const balance = await kvs.counter("coins").get();
   // @ts-expect-error: it may be a bigint

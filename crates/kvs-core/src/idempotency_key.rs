@@ -98,6 +98,18 @@ pub struct IdempotentRequest {
 }
 
 impl IdempotentRequest {
+    /// Returns a request with the same key and other `arguments`.
+    ///
+    /// ```
+    /// let key = kvs_core::IdempotencyKey::new("order-7")?;
+    /// assert_eq!(key.request(b"2.0").with_arguments(b"2"), key.request(b"2"));
+    /// # Ok::<(), kvs_core::DbaError>(())
+    /// ```
+    #[must_use]
+    pub fn with_arguments(&self, arguments: &[u8]) -> Self {
+        Self { key: self.key.clone(), digest: xxh3_64(arguments) }
+    }
+
     /// Derives a request with a key of its own from this one's key and from `meaning`, the canonical form of its arguments.
     /// Requests that spell the same arguments differently get the same alias, so they can find each other under it.
     ///

@@ -1,7 +1,7 @@
 //! Recognizes a retry that means the same as the first request, but has other bytes.
 //!
-//! An idempotency key stores the digest of a request's bytes, because nodes of 0.1.2 write and compare only that. A second key,
-//! the [alias](IdempotentRequest::alias), leads from the request's meaning to that digest.
+//! An idempotency key stores the digest of a request's canonical form. Keys that 0.1.3 or an earlier release stored have the digest
+//! of its bytes instead, and may have an [alias](IdempotentRequest::alias) that leads from the canonical form to that digest.
 
 use std::collections::BTreeSet;
 
@@ -12,21 +12,30 @@ use kvs::{DbaError, Transaction, Value as _};
 #[derive(Clone)]
 pub(crate) struct KeyedRequest {
     request: IdempotentRequest,
-    alias: Option<IdempotentRequest>,
+    stored_forms: Option<StoredForms>,
+}
+
+/// How 0.1.3 stored a request that has a canonical form.
+#[derive(Clone)]
+struct StoredForms {
+    by_bytes: IdempotentRequest,
+    alias: IdempotentRequest,
 }
 
 impl KeyedRequest {
-    /// `meaning` is the canonical form of the request. Without one, a retry needs the same bytes.
-    pub(crate) fn new(request: IdempotentRequest, meaning: Option<&[u8]>) -> Self {
-        let alias = meaning.map(|meaning| request.alias(meaning));
-        Self { request, alias }
+    /// `by_bytes` has the digest of the request's bytes, and `meaning` is its canonical form. Without one, a retry needs the same
+    /// bytes.
+    pub(crate) fn new(by_bytes: IdempotentRequest, meaning: Option<&[u8]>) -> Self {
+        let Some(meaning) = meaning else { return Self { request: by_bytes, stored_forms: None } };
+        let (request, alias) = (by_bytes.with_arguments(meaning), by_bytes.alias(meaning));
+        Self { request, stored_forms: Some(StoredForms { by_bytes, alias }) }
     }
 
     pub(crate) fn request(&self) -> &IdempotentRequest {
         &self.request
     }
 
-    /// Returns the alias whose presence says that the body with the hash `bytes` had the hash `meaning` in canonical form.
+    /// Returns the alias with which 0.1.3 recorded that the body with the hash `bytes` had the hash `meaning` in canonical form.
     pub(crate) fn body_alias(&self, bytes: u64, meaning: u64) -> IdempotentRequest {
         self.request.alias(&[bytes.to_be_bytes(), meaning.to_be_bytes()].concat())
     }
@@ -42,30 +51,26 @@ impl KeyedRequest {
     ) -> Result<Option<Vec<u8>>, DbaError> {
         let found = transaction.stored_reply(names, &self.request).await;
         let is_reused = matches!(found, Err(DbaError::CommandReused { .. }));
-        let Some(alias) = self.alias.as_ref().filter(|_| is_reused) else { return found };
-        for name in names {
-            if let Some(first) =
-                transaction.stored_reply(&BTreeSet::from([name.clone()]), alias).await?
-            {
-                self.request = IdempotentRequest::from_bytes(&first)?;
-                return transaction.stored_reply(names, &self.request).await;
-            }
-        }
-        found
+        let Some(forms) = self.stored_forms.as_ref().filter(|_| is_reused) else { return found };
+        self.request = forms.first_request(transaction, names).await?;
+        transaction.stored_reply(names, &self.request).await
     }
+}
 
-    /// Adds `reply` and the alias to the transaction's writes.
-    pub(crate) async fn store_reply(
+impl StoredForms {
+    /// Returns the request that the alias leads to, or else the one with this request's bytes.
+    async fn first_request(
         &self,
         transaction: &Transaction,
         names: &BTreeSet<Vec<u8>>,
-        reply: Vec<u8>,
-    ) -> Result<(), DbaError> {
-        transaction.store_reply(names, &self.request, reply).await?;
-        let Some(alias) = &self.alias else { return Ok(()) };
-        // The alias needs no copies, because it is useless without the reply.
-        let lowest: BTreeSet<Vec<u8>> = names.first().cloned().into_iter().collect();
-        transaction.store_reply(&lowest, alias, self.request.to_bytes()?).await
+    ) -> Result<IdempotentRequest, DbaError> {
+        for name in names {
+            let name = BTreeSet::from([name.clone()]);
+            if let Some(first) = transaction.stored_reply(&name, &self.alias).await? {
+                return IdempotentRequest::from_bytes(&first);
+            }
+        }
+        Ok(self.by_bytes.clone())
     }
 }
 
@@ -76,16 +81,26 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn nodes_with_and_without_aliases_find_each_others_replies() {
-        let request = IdempotencyKey::new("k").unwrap().request(b"2.0");
-        let old = KeyedRequest::new(request.clone(), None);
-        let new = KeyedRequest::new(request, Some(b"2".as_slice()));
-        let (names, options) = (BTreeSet::from([b"name".to_vec()]), CallOptions::default());
-        for (first, mut retry) in [(old.clone(), new.clone()), (new, old)] {
-            let kvs = Kvs::memory();
-            let transaction = kvs.entities().transaction(names.clone(), &options).await.unwrap();
-            first.store_reply(&transaction, &names, vec![7]).await.unwrap();
-            assert_eq!(retry.find_reply(&transaction, &names).await.unwrap(), Some(vec![7]));
+    async fn a_reply_that_was_stored_under_the_digest_of_the_bytes_is_found() {
+        let key = IdempotencyKey::new("k").unwrap();
+        let (names, first) = (BTreeSet::from([b"name".to_vec()]), key.request(b"2.0"));
+        for (has_alias, bytes, meaning, is_found) in [
+            (false, "2.0", "2", true),
+            (true, "2.00", "2", true),
+            (false, "2.00", "2", false),
+            (true, "3.0", "3", false),
+        ] {
+            let (kvs, options) = (Kvs::memory(), CallOptions::default());
+            let step = kvs.entities().transaction(names.clone(), &options).await.unwrap();
+            step.store_reply(&names, &first, vec![7]).await.unwrap();
+            if has_alias {
+                let (alias, target) = (first.alias(b"2"), first.to_bytes().unwrap());
+                step.store_reply(&names, &alias, target).await.unwrap();
+            }
+            let mut retry =
+                KeyedRequest::new(key.request(bytes.as_bytes()), Some(meaning.as_bytes()));
+            let found = retry.find_reply(&step, &names).await.ok();
+            assert_eq!(found, is_found.then(|| Some(vec![7])), "{has_alias}, {bytes}");
         }
     }
 }

@@ -9,7 +9,6 @@
 //! | refuse what the route would ignore | [`validate`] | routes |
 //! | check the user's rights, and sample the key | [`rights`], [`request_metrics`] | routes |
 //! | refuse a write on a standby | [`standby`](super::standby) | writes |
-//! | agree on the idempotency key's spelling | [`spelling`] | writes of data |
 //! | claim the idempotency key | [`idempotency`] | writes of several steps |
 //! | reserve memory | [`memory_budget`](super::memory_budget) | routes other than transfers |
 //! | answer from the cache, or share a response | [`max_age`] | reads of one entity |
@@ -26,11 +25,11 @@ use axum::response::{IntoResponse, Response};
 use super::app::App;
 use super::audit::{self, Audit, Requested};
 use super::connection::Peer;
-use super::idempotency::{self, WriteRoute, spelling};
+use super::idempotency::{self, WriteRoute};
 use super::memory_budget::{Cost, ResponseBound};
 use super::request_metrics::{self, Histograms, Timer};
 use super::response::ApiResult;
-use super::route::{Accepts, BoxedHandler, Needs, Route};
+use super::route::{Accepts, BoxedHandler, Route};
 use super::standby::OnStandby;
 use super::tokens::{self, Readable};
 use super::{auth, max_age, rights, validate};
@@ -62,8 +61,6 @@ pub(super) struct Steps {
     guard: rights::Guard,
     on_standby: OnStandby,
     write: Option<WriteRoute>,
-    /// False for administration, which must work without a quorum.
-    takes_key_alias: bool,
     is_transfer: bool,
     response_bound: ResponseBound,
     is_cacheable: bool,
@@ -77,7 +74,6 @@ impl Steps {
             guard: rights::Guard::of(route),
             on_standby: OnStandby::of(route),
             write: WriteRoute::of(route),
-            takes_key_alias: route.is_write() && route.needs != Needs::Admin,
             is_transfer: route.operation.is_transfer,
             response_bound: route.response_bound,
             is_cacheable: route.is_cacheable(),
@@ -147,9 +143,6 @@ impl Endpoint {
         rights::check(steps.guard, &mut head)?;
         request_metrics::sample_key(&self.app.diagnostics, steps.guard, &mut head);
         steps.on_standby.check(&self.app, &mut head)?;
-        if steps.takes_key_alias && head.headers.contains_key(spelling::ALIAS_HEADER) {
-            Box::pin(spelling::adopt_first(&self.app, &mut head)).await?;
-        }
         if let Some(write) = steps.write
             && let Some(claim) = write.claim(&self.app, &mut head).await?
         {

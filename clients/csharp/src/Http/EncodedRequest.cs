@@ -25,7 +25,7 @@ internal sealed class EncodedRequest
         Headers = [.. request.Headers.Where(it => it.Value is not null).Select(it => (it.Name, HeaderValue(it.Name, it.Value!)))];
         if (IdempotencyKey is not null)
         {
-            AddKeyHeaders(IdempotencyKey);
+            Headers.Add(("Idempotency-Key", KeyHeader(IdempotencyKey)));
         }
         // Every write has a body, because `Attempt` learns from the body whether the request was sent.
         Body = request.Json is { } json
@@ -57,24 +57,17 @@ internal sealed class EncodedRequest
 
     private static object Segment(object name) => name is long ? name : Query.Escape(Names.Checked((string)name));
 
-    /// <summary>
-    /// Escapes a key, because a header can't hold every character. The quotes preserve spaces at its ends. The TypeScript
-    /// client doesn't escape <c>%</c> in printable ASCII, so all clients also send such a key unescaped, as an alias.
-    /// </summary>
-    private void AddKeyHeaders(string key)
+    /// <summary>Escapes a key, because a header can't hold every character. The quotes preserve spaces at its ends.</summary>
+    private static string KeyHeader(string key)
     {
         var escaped = string.Concat(Utf8Text.Encode(key).Select(it => it is < 32 or > 126 or (byte)'%' ? $"%{it:X2}" : $"{(char)it}"));
-        if (escaped != key && IsPrintable(key))
-        {
-            Headers.Add(("Idempotency-Alias", $"\"{key}\""));
-            // Escaping `%` must not make a valid key too long.
-            escaped = escaped.Length > KeyBytesMax ? key : escaped;
-        }
+        // Escaping `%` must not make a valid key too long.
+        escaped = escaped.Length > KeyBytesMax && IsPrintable(key) ? key : escaped;
         if (escaped.Length is 0 or > KeyBytesMax)
         {
             throw new InvalidRequestException(
                 $"an idempotency key must have 1 to {KeyBytesMax} bytes, where a byte outside printable ASCII counts as 3");
         }
-        Headers.Add(("Idempotency-Key", $"\"{escaped}\""));
+        return $"\"{escaped}\"";
     }
 }

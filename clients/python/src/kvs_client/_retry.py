@@ -48,10 +48,6 @@ class Retry:
         """Restarts the time limit, after a stream has delivered something."""
         self._failures = 0
 
-    def skip_node(self) -> None:
-        """Moves to the next node."""
-        self._nodes.preferred = self._index = (self._index + 1) % len(self._nodes.urls)
-
     def failed(self, cause: KvsError | httpx.RequestError) -> float:
         """Moves to the next node and returns the seconds to wait, or raises the call's final error."""
         error = cause if isinstance(cause, KvsError) else network_error(self.node, cause)
@@ -71,7 +67,7 @@ class Retry:
             self._index, self._is_routed = self._nodes.preferred, False
             return 0
         count = len(self._nodes.urls)
-        self.skip_node()
+        self._nodes.preferred = self._index = (self._index + 1) % count
         if self._failures == 0:
             self._failing_since = time.monotonic()
         self._failures += 1

@@ -41,7 +41,7 @@ class NoItemError(NotFoundError):
 
 
 class NoRouteError(NotFoundError):
-    """The node is of an older release, so it can't know whether another node has applied the call."""
+    """The node lacks the route, so it can't know whether another node has applied the call."""
 
 
 def node_url(node: str) -> str:
@@ -93,19 +93,13 @@ def portable(name: str) -> str:
     return name
 
 
-def key_headers(key: str) -> dict[str, str]:
-    """Escapes an idempotency key, because a header can't hold every character. The node strips the quotes.
-
-    The TypeScript client doesn't escape `%` in printable ASCII. Retries must survive an upgrade, so both
-    keep their spelling, and send the same alias.
-    """
+def key_header(key: str) -> dict[str, str]:
+    """Escapes an idempotency key, because a header can't hold every character. The node strips the quotes."""
     escaped = quote(utf8(key), safe=string.punctuation.replace("%", " "))
-    if escaped == key or not (key.isascii() and key.isprintable()):
-        return {"Idempotency-Key": f'"{escaped}"'}
-    if len(escaped) > KEY_BYTES_MAX:
+    if len(escaped) > KEY_BYTES_MAX and key.isascii() and key.isprintable():
         # Escaping `%` must not make a valid key too long.
         escaped = key
-    return {"Idempotency-Key": f'"{escaped}"', "Idempotency-Alias": f'"{key}"'}
+    return {"Idempotency-Key": f'"{escaped}"'}
 
 
 def to_json(value: object) -> bytes:

@@ -21,7 +21,7 @@ class KvsError(Exception):
     status: int | None = None
     """The HTTP status, if a node has responded."""
     code: ErrorCode | None = None
-    """The stable code in a node's response. Nodes of 0.1.1 send none, and later releases may add codes."""
+    """The stable code in a node's response. Later releases may add codes."""
     step: int | None = None
     """The index of the transaction's step that a node has refused, from 0."""
     idempotency_key: str | None = None

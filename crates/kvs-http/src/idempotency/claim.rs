@@ -53,8 +53,6 @@ pub(crate) struct Claim {
     attempt: Attempt,
     /// Whether running the request twice in a row does the same as running it once.
     is_repeatable: bool,
-    /// The body that this attempt has read.
-    body: Option<BodyHashes>,
 }
 
 impl Claim {
@@ -62,13 +60,13 @@ impl Claim {
     pub(crate) fn new(kvs: &Kvs, name: &str, request: KeyedRequest, is_repeatable: bool) -> Self {
         let names = BTreeSet::from([name.into()]);
         let storage = Storage::Entity { kvs: Box::new(kvs.clone()), names, request };
-        Self { storage, attempt: Attempt::begin(kvs.command_id()), is_repeatable, body: None }
+        Self { storage, attempt: Attempt::begin(kvs.command_id()), is_repeatable }
     }
 
     /// Prepares a claim that only this node knows.
     pub(crate) fn in_memory(slot: Slot, is_repeatable: bool) -> Self {
         let attempt = Attempt::begin(CommandId::new(&Env::system()));
-        Self { storage: Storage::Memory(slot), attempt, is_repeatable, body: None }
+        Self { storage: Storage::Memory(slot), attempt, is_repeatable }
     }
 
     /// Returns the response to an earlier attempt, or else claims the key. The caller must then run the request, and call
@@ -113,17 +111,7 @@ impl Claim {
         }
     }
 
-    /// Notes the request's body for [`end`](Self::end), and returns the digest to store in the response.
-    pub(super) fn set_body(&mut self, body: BodyHashes) -> u64 {
-        self.body = Some(body);
-        match &self.storage {
-            // Nodes of 0.1.2 compare only the bytes.
-            Storage::Entity { .. } => body.bytes,
-            Storage::Memory(_) => body.meaning.unwrap_or(body.bytes),
-        }
-    }
-
-    /// Returns whether `body` means the same as the one for which [`set_body`](Self::set_body) has returned `first`.
+    /// Returns whether `body` means the same as the one whose digest is `first`. That of 0.1.3 covers the bytes, and may have an alias.
     pub(super) async fn is_same_body(&self, first: u64, body: BodyHashes) -> ApiResult<bool> {
         if body.bytes == first || body.meaning == Some(first) {
             return Ok(true);
@@ -185,20 +173,12 @@ impl Claim {
             Storage::Memory(slot) => return slot.store_if(may_replace, new),
         };
         let (options, env, new) = (CallOptions::default(), Env::system(), &new.to_bytes()?);
-        // A body that is already canonical needs no alias.
-        let body = self.body.filter(|body| body.meaning != Some(body.bytes));
         let stored = entities.transact(names.clone(), &options, &env, |step| async move {
             let mut request = request.clone();
             let found = request.find_reply(&step, names).await?;
             match found.map(|bytes| State::from_bytes(&bytes)).transpose()? {
                 Some(state) if !may_replace(&state) => Ok(Some(state)),
-                _ => {
-                    if let Some(BodyHashes { bytes, meaning: Some(meaning) }) = body {
-                        step.store_reply(names, &request.body_alias(bytes, meaning), vec![1])
-                            .await?;
-                    }
-                    request.store_reply(&step, names, new.clone()).await.map(|()| None)
-                }
+                _ => step.store_reply(names, request.request(), new.clone()).await.map(|()| None),
             }
         });
         let stored: Result<Option<State>, DbaError> = stored.await;

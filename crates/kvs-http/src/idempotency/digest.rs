@@ -26,6 +26,13 @@ pub(super) struct BodyHashes {
     pub(super) meaning: Option<u64>,
 }
 
+impl BodyHashes {
+    /// Returns the hash that a response stores.
+    pub(super) fn digest(self) -> u64 {
+        self.meaning.unwrap_or(self.bytes)
+    }
+}
+
 struct Hasher {
     bytes: Xxh3,
     json: Option<Vec<u8>>,

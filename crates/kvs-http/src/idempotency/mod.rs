@@ -7,13 +7,11 @@
 //! The keys of administrative requests stay in the node's [`memory`].
 //!
 //! [`digest`] tells whether a retry has the same body as the first request, and [`attempts`] whether that request is still running.
-//! [`spelling`] lets two clients share a key that they escape differently.
 
 pub(super) mod attempts;
 pub(super) mod claim;
 mod digest;
 pub(super) mod memory;
-pub(super) mod spelling;
 
 use axum::body::{Body, to_bytes};
 use axum::extract::FromRequestParts;
@@ -34,6 +32,7 @@ use super::response::{ApiError, ApiResult};
 use super::route::{Needs, Route};
 use super::stored_response::StoredResponse;
 use claim::{Claim, End, NO_NAME};
+use digest::BodyHashes;
 use memory::Slot;
 
 pub(super) const HEADER: &str = "idempotency-key";
@@ -87,7 +86,7 @@ fn unquoted(value: &HeaderValue) -> &[u8] {
     }
 }
 
-/// Returns the name of the entity that stores the request's claim or alias.
+/// Returns the name of the entity that stores the request's claim.
 fn scope(parts: &mut Parts) -> String {
     let name = path_name(parts).or_else(|| parameter(&parts.uri, "key").map(String::from));
     name.filter(|name| !name.is_empty()).unwrap_or_else(|| NO_NAME.to_owned())
@@ -176,7 +175,7 @@ impl WriteRoute {
 /// Calls `run` with the body of a request once for its `claim`, and gives its retries the first response.
 pub(super) fn once<F: Future<Output = Response> + Send>(
     route: WriteRoute,
-    mut claim: Claim,
+    claim: Claim,
     body: Body,
     run: impl FnOnce(Body) -> F + Send + 'static,
 ) -> impl Future<Output = ApiResult> {
@@ -194,7 +193,7 @@ pub(super) fn once<F: Future<Output = Response> + Send>(
             _ if is_unknown => End::Unknown,
             (Ok(body), status) if status.is_success() || DEPEND_ON_DATA.contains(&status) => {
                 let (status, body) = (status.as_u16(), Bytes(body.to_vec()));
-                let request_digest = digest.get().map(|hashes| claim.set_body(hashes));
+                let request_digest = digest.get().map(BodyHashes::digest);
                 End::Done(StoredResponse { status, body, request_digest })
             }
             _ => End::NotApplied,

@@ -103,7 +103,7 @@ async fn a_request_with_a_key_is_applied_once() {
 async fn an_attempt_has_died_once_every_node_denies_it_or_is_down() {
     let (_directory, nodes) = ring().await;
     let has_died = async || attempts::has_died(&nodes[0], &[7; 16]).await;
-    // The third node can't answer, like one of an earlier release.
+    // The third node can't answer, like one without an HTTP port.
     attempts::serve_peers(&nodes[1]);
     assert!(!has_died().await);
     nodes[2].shutdown().await;
@@ -152,24 +152,17 @@ async fn a_retry_may_name_the_database_that_its_key_has_moved_to() {
 }
 
 #[tokio::test]
-async fn requests_with_one_alias_share_the_first_key() {
+async fn a_key_is_compared_as_it_is_sent() {
     let (_directory, at) = node().await;
-    for (text, alias, eid) in [
-        ("50%25", "50%", 1),
-        ("50%", "50%", 1),
-        ("50%2525", "50%25", 2),
-        // A client of 0.1.2 sends no alias, before or after one that does.
-        ("50%25", "", 1),
-        ("60%", "", 3),
-        ("60%", "60%", 3),
-        ("60%25", "60%", 3),
+    // The clients of 0.1.3 add this header to a key with `%`.
+    let alias = "Idempotency-Alias: \"50%\"\r\n";
+    for (headers, eid) in [
+        (key("50%25") + alias, "1"),
+        (key("50%25") + alias, "1"),
+        (key("50%25"), "1"),
+        (key("50%2525"), "2"),
     ] {
-        let mut headers = key(text);
-        if !alias.is_empty() {
-            headers += &format!("Idempotency-Alias: \"{alias}\"\r\n");
-        }
-        let (_, _, body) = ask(&at, "post", "/v1/feeds/orders", &headers, "two").await;
-        assert_eq!(body.trim(), format!(r#"{{"eid":{eid}}}"#), "{headers}");
+        expect(&at, ("post", "/v1/feeds/orders", &headers, "two"), 201, eid).await;
     }
 }
 

@@ -56,8 +56,8 @@ pub(super) async fn run(
             refusal.into()
         }
     };
-    if let Some(request) = once {
-        request.store_reply(&transaction, &keys, response.to_bytes()?).await?;
+    if let Some(once) = once {
+        transaction.store_reply(&keys, once.request(), response.to_bytes()?).await?;
     }
     transaction.commit().await?;
     Ok(response)

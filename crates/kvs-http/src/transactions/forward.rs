@@ -112,7 +112,7 @@ impl Handler for Receiver {
 
     /// The locks order the transactions, so the next one needn't wait for this one's commit.
     async fn handle(&self, (): &mut (), message: Message, call: &Call) -> Handled<Self::Reply> {
-        // The port may have stopped, or the sender may know newer steps.
+        // The port may have stopped.
         let (Some(entities), Ok(steps)) = (self.0.upgrade(), steps::parse(&message.json.0)) else {
             return Handled::Now(None);
         };

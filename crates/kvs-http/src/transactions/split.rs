@@ -51,7 +51,8 @@ pub(super) async fn run(
             indexes.iter().filter_map(|index| texts.get(*index)).map(|it| RawValue::get(it));
         Ok(object("steps", texts))
     };
-    let begun = split.begin(PORT, &encode, once.map(KeyedRequest::request), options).await?;
+    let once = once.map(KeyedRequest::request);
+    let begun = split.begin(PORT, &encode, once, options).await?;
     let Some(Home { transaction, mut results, reply_names, .. }) = begun else { return Ok(None) };
     let mut reader = Reader::new(&transaction);
     for (index, step) in steps.iter().enumerate() {
@@ -64,7 +65,7 @@ pub(super) async fn run(
     }
     let response = response(Bytes(object("results", results.values())));
     if let Some(request) = once
-        && request.store_reply(&transaction, &reply_names, response.to_bytes()?).await.is_err()
+        && transaction.store_reply(&reply_names, request, response.to_bytes()?).await.is_err()
     {
         return Ok(None);
     }

@@ -16,7 +16,7 @@ from .._wire import (
     Query,
     check_page_size,
     decode,
-    key_headers,
+    key_header,
     parameters,
     response_error,
     to_json,
@@ -138,7 +138,7 @@ class AsyncTransport:
     ) -> T:
         """Writes, with the same idempotency key in each attempt. `extra_time` extends the timeout."""
         key = uuid.uuid4().hex if key is None else key
-        headers = {**(headers or {}), **key_headers(key)}
+        headers = {**(headers or {}), **key_header(key)}
         if json is not None:
             content, headers["Content-Type"] = to_json(json), "application/json"
         body = content if isinstance(content, bytes) else AsyncUpload(content)
