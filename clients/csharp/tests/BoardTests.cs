@@ -107,7 +107,7 @@ internal static class BoardTests
     {
         var (a, b) = (await Declared(Name("a")), await Declared(Name("b")));
         BoardSubmission[] entries = [To(a.Name), To(b.Name), To(Name("missing"))];
-        var outcomes = await Store.Boards.SubmitManyAsync(SubmitMode.Add, entries);
+        var outcomes = await Throws<ConflictException>(() => Store.Boards.SubmitManyAsync(SubmitMode.Add, entries));
         Same(outcomes.Boards.Select(it => it.Status), List("applied", "applied", "refused"));
         That((await Store.Boards.CorrectManyAsync(SubmitMode.Add, entries[..2], ["all"])).Complete);
         Same((await b.GetAsync("ann"))?.Score, List(2));
@@ -120,15 +120,19 @@ internal static class BoardTests
         var (first, last) = (await Declared(Name("a")), await Declared(Name("z")));
         BoardSubmission[] entries =
             [To(last.Name), To(first.Name), .. Enumerable.Range(0, 10_000).Select(n => To(Name($"m{n}"))), To(last.Name)];
-        using var proxy = Server.Proxy(it => it.ForwardAsync(), it => it.RespondAsync(403, """{"error":"no"}"""));
+        var tooLarge = To(last.Name) with { Data = new string('d', 5_000) };
+        await Throws<InvalidRequestException>(() => Store.Boards.SubmitManyAsync(SubmitMode.Add, [.. entries, tooLarge]));
+        using var proxy = Server.Proxy(it => it.ForwardAsync(), it => it.ForwardAsync(), it => it.RespondAsync(403, """{"error":"no"}"""));
         using var flaky = new KvsClient(Options(proxy.Url));
         var error = await Throws<AccessDeniedException>(() => flaky.Boards.SubmitManyAsync(SubmitMode.Add, entries));
         Same(error.Outcome, Outcome.Unknown);
-        Same((await Store.Boards.SubmitManyAsync(SubmitMode.Add, entries, idempotencyKey: error.IdempotencyKey)).Boards.Count, 10_002);
+        var repeated = await Throws<ConflictException>(
+            () => Store.Boards.SubmitManyAsync(SubmitMode.Add, entries, idempotencyKey: error.IdempotencyKey));
+        Same(repeated.Boards.Count, 10_002);
         Same(((await first.GetAsync("ann"))?.Score, (await last.GetAsync("ann"))?.Score), (List(1), List(2)));
 
         var large = entries[2..802].Select(it => it with { Data = new string('\u0001', 4_000) });
-        Same((await Store.Boards.CorrectManyAsync(SubmitMode.Add, large, ["all"])).Boards.Count, 800);
+        Same((await Throws<ConflictException>(() => Store.Boards.CorrectManyAsync(SubmitMode.Add, large, ["all"]))).Boards.Count, 800);
     }
 
     public static async Task ANumberIsNeverRoundedToAnInteger()

@@ -77,10 +77,9 @@ def test_closed_periods(board: Board) -> None:
 
 def test_many_boards(kvs: Kvs, board: Board, name: str) -> None:
     boards = kvs.boards()
-    reply = boards.submit_many(
-        "set", ({"board": it, "member": "ann", "score": 1} for it in (board.name, "zz"))
-    )
-    assert field(reply["boards"], "status") == ["applied", "refused"]
+    with pytest.raises(ConflictError, match="1 of 2 boards failed") as caught:
+        boards.submit_many("set", ({"board": it, "member": "ann", "score": 1} for it in (board.name, "zz")))
+    assert (field(caught.value.boards, "status"), caught.value.outcome) == (["applied", "refused"], "unknown")
     reply = boards.correct_many("add", [{"board": board.name, "member": "ann", "score": 1}], periods="all")
     assert reply["complete"]
     assert field(boards.memberships(name, "ann")["boards"], "board") == [board.name]
@@ -242,15 +241,21 @@ def test_a_call_on_many_boards_is_split(kvs: Kvs, name: str) -> None:
     entries: list[Any] = [
         {"board": f"{name}/{it}", "member": str(n), "score": 1} for n, it in enumerate(names)
     ]
-    with pytest.raises(InvalidError, match="may have been applied") as caught:
-        kvs.boards().submit_many("add", [*entries, entries[0] | {"score": {}}])
-    reply = kvs.boards().submit_many("add", entries, idempotency_key=caught.value.idempotency_key)
-    assert (reply["complete"], len(reply["boards"])) == (False, 10_002)
-    assert reply["boards"][-1]["changed"] == [True, True]
+    with pytest.raises(InvalidError, match="nothing changed"):
+        kvs.boards().submit_many("add", [*entries, entries[0] | {"member": "m" * 1000}])
+    assert [board.len() for board in ends] == [0, 0]
+    key = None
+    for _ in range(2):
+        with pytest.raises(ConflictError, match="may have been applied") as caught:
+            kvs.boards().submit_many("add", entries, idempotency_key=key)
+        key, boards = caught.value.idempotency_key, caught.value.boards
+        assert (len(boards), boards[-1]["changed"]) == (10_002, [True, True])
     assert [board.count(max=1) for board in ends] == [1, 2]
 
     large = [it | {"data": "\x01" * 4000} for it in entries[2:802]]
-    assert len(kvs.boards().correct_many("add", large, periods="all")["boards"]) == 800
+    with pytest.raises(ConflictError, match="nothing changed") as caught:
+        kvs.boards().correct_many("add", large, periods="all")
+    assert len(caught.value.boards) == 800
 
 
 def test_strings_counters_and_hashes(kvs: Kvs) -> None:

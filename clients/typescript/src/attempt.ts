@@ -132,13 +132,14 @@ export class Refusal extends KvsError {
   readonly found: unknown;
 
   constructor(node: string, status: number, body: Partial<Schemas["ErrorResponse"]>) {
-    const { error, changed, retry, step } = body;
+    const { error, changed, retry, step, boards = [] } = body;
     const code = codeOf(status);
     const isFromNode = typeof error === "string" && status !== 502 && status !== 504;
     const isUnknown = changed ? changed === "unknown" : status === 500 || (status > 500 && !isFromNode);
     super(code, isFromNode ? error : `${node} responded with status ${status}`, {
       status,
       step,
+      boards,
       serverCode: isFromNode ? body.code : undefined,
       outcome: isUnknown ? "unknown" : "not_applied",
       // Status 500 may be one node's failed disk, and the idempotency key makes a retry safe.

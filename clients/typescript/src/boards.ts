@@ -1,4 +1,3 @@
-import type { Attempt } from "./attempt.js";
 import { batches } from "./batches.js";
 import type { CorrectOptions, Mode } from "./board.js";
 import { decodeName, randomId } from "./encoding.js";
@@ -14,16 +13,16 @@ export class Boards {
     this.#transport = transport;
   }
 
-  /** Submits scores, and retries until each board has applied or refused them. `complete` is false if any has refused. */
+  /** Submits scores, and retries until each board has applied or refused them. A refusal throws, with each board's outcome. */
   submitMany(
     mode: Mode,
     entries: Schemas["BoardSubmission"][],
     options: WriteOptions & { period?: string | undefined } = {},
   ): Promise<Schemas["BoardOutcomes"]> {
-    const query = { period: options.period };
-    return inBatches(entries, options, (entries, keyed) =>
-      this.#transport.send("submit_many", { query, json: { mode, entries } }, keyed, finalOutcomes),
-    );
+    return inBatches(entries, options, (entries, isRead, keyed) => {
+      const query = { period: options.period, dry_run: isRead || undefined };
+      return this.#transport.call("submit_many", { query, json: { mode, entries }, isRead }, keyed);
+    });
   }
 
   /** Like `submitMany`, for corrections. Name the periods by their ids, because `week:-1` may change before a retry. */
@@ -33,9 +32,10 @@ export class Boards {
     options: CorrectOptions,
   ): Promise<Schemas["BoardOutcomes"]> {
     const json = { mode, entries, periods: options.periods, create: options.create ?? false };
-    return inBatches(entries, options, (entries, keyed) =>
-      this.#transport.send("correct_many", { json: { ...json, entries } }, keyed, finalOutcomes),
-    );
+    return inBatches(entries, options, (entries, isRead, keyed) => {
+      const query = { dry_run: isRead || undefined };
+      return this.#transport.call("correct_many", { query, json: { ...json, entries }, isRead }, keyed);
+    });
   }
 
   /** Returns the boards under a prefix that have the member. */
@@ -49,36 +49,44 @@ export class Boards {
   }
 }
 
+type Outcomes = Promise<Schemas["BoardOutcomes"]>;
+
 /** Sends one batch at a time. All have the same idempotency key, because each board remembers its own keys. */
 async function inBatches(
   entries: Schemas["BoardSubmission"][],
   options: WriteOptions,
-  send: (batch: Schemas["BoardSubmission"][], options: WriteOptions) => Promise<Schemas["BoardOutcomes"]>,
-): Promise<Schemas["BoardOutcomes"]> {
+  send: (batch: Schemas["BoardSubmission"][], isDryRun: boolean, options: WriteOptions) => Outcomes,
+): Outcomes {
   const keyed = { ...options, idempotencyKey: options.idempotencyKey ?? randomId() };
+  const parts = batches(entries);
+  // A node checks the size limits of one request before it applies that.
+  for (const part of parts.slice(1)) await send(part, true, options);
   const boards: Schemas["BoardOutcome"][] = [];
-  try {
-    for (const batch of batches(entries)) boards.push(...(await send(batch, keyed)).boards);
-  } catch (cause) {
-    if (!(cause instanceof KvsError) || boards.every((it) => it.status !== "applied")) throw cause;
-    const problem = `only some boards have applied their entries, so repeat the call with this error's idempotencyKey`;
-    throw new KvsError(cause.code, `${messageOf(cause.cause ?? cause)}; ${problem}`, {
-      ...cause,
-      outcome: "unknown",
-      cause,
-    });
+  let failure: KvsError | undefined;
+  for (const part of parts) {
+    try {
+      boards.push(...(await send(part, false, keyed)).boards);
+    } catch (error) {
+      if (!(error instanceof KvsError)) throw error;
+      boards.push(...error.boards);
+      failure = error;
+      // Boards that refuse their entries don't stop the others.
+      if (error.retryable || error.boards.length === 0) break;
+    }
   }
-  return { complete: boards.every((it) => it.status === "applied"), boards };
+  if (!failure) return { complete: true, boards };
+  if (parts.length === 1) throw failure;
+  const applied = boards.filter((it) => it.status === "applied").length;
+  if (applied === 0) throw new KvsError(failure.code, failure.message, { ...failure, boards, cause: failure });
+  const advice = `in all, ${applied} boards have applied their entries, so keep this error's idempotencyKey if you repeat the call`;
+  throw new KvsError(failure.code, `${messageOf(failure.cause ?? failure)}; ${advice}`, {
+    ...failure,
+    boards,
+    outcome: "unknown",
+    cause: failure,
+  });
 }
 
 function decodeNames({ boards, denied }: Schemas["Memberships"]): Schemas["Memberships"] {
   return { boards: boards.map((it) => ({ ...it, board: decodeName(it.board) })), denied: denied.map(decodeName) };
-}
-
-/** Reads the boards' outcomes, and asks for a retry if one of them is temporary. */
-async function finalOutcomes(attempt: Attempt, response: Response): Promise<Schemas["BoardOutcomes"]> {
-  const outcomes = (await attempt.json(response)) as Schemas["BoardOutcomes"];
-  const pending = outcomes.boards.find(({ status }) => status === "failed" || status === "unknown");
-  if (pending) throw new KvsError("unavailable", `the board ${JSON.stringify(pending.board)} failed: ${pending.error}`);
-  return outcomes;
 }

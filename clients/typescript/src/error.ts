@@ -37,6 +37,8 @@ export class KvsError extends Error {
   readonly serverCode: Schemas["ErrorCode"] | undefined;
   /** The index of the transaction's step that a node has refused, from 0. */
   readonly step: number | undefined;
+  /** What a call on many boards did on each board that has reported, in the order of the names. */
+  readonly boards: readonly Schemas["BoardOutcome"][];
   /** Covers all attempts of the call: it is `unknown` if any of them may have been applied. */
   readonly outcome: Outcome;
   /** Whether the same call may succeed later. */
@@ -51,6 +53,7 @@ export class KvsError extends Error {
     this.code = code;
     this.serverCode = details.serverCode;
     this.step = details.step;
+    this.boards = details.boards ?? [];
     this.outcome = details.outcome ?? "not_applied";
     this.retryable = details.retryable ?? code === "unavailable";
     this.status = details.status;

@@ -121,15 +121,17 @@ test("a call on many boards is split, and counts once if it is repeated after a 
   const names = ["z", "a", ...Array.from({ length: 10_000 }, (_, n) => `m${n}`), "z"];
   const entries = names.map((name, n) => ({ board: `split/${name}`, member: `${n}`, score: 1 }));
   let responses = 0;
-  const url = await proxy(t, (from, to) => (responses++ ? status(403, '{"error":"no"}')(from, to) : from.pipe(to)));
+  const url = await proxy(t, (from, to) => (responses++ > 1 ? status(403, '{"error":"no"}')(from, to) : from.pipe(to)));
   const flaky = client({ nodes: [url], attemptTimeoutMs: 120_000 }).boards();
-  const { idempotencyKey } = await fails(flaky.submitMany("add", entries), "forbidden", "unknown");
   const direct = client({ attemptTimeoutMs: 120_000 }).boards();
-  const { complete, boards } = await direct.submitMany("add", entries, { idempotencyKey });
-  same([complete, boards.length, boards[0]?.changed, boards.at(-1)?.changed], [false, 10_002, [true], [true, true]]);
+  const tooLarge = { board: "split/z", member: "m".repeat(1_000), score: 1 };
+  await fails(direct.submitMany("add", [...entries, tooLarge]), "invalid", "not_applied");
+  const { idempotencyKey } = await fails(flaky.submitMany("add", entries), "forbidden", "unknown");
+  const { boards } = await fails(direct.submitMany("add", entries, { idempotencyKey }), "conflict", "unknown");
+  same([boards.length, boards[0]?.changed, boards.at(-1)?.changed], [10_002, [true], [true, true]]);
   same(await Promise.all(ends.map((it) => it.count({ max: 1 }))), [1, 2]);
 
   const data = "\u0001".repeat(4_000);
   const large = entries.slice(2, 802).map((it) => ({ ...it, data }));
-  same((await direct.correctMany("add", large, { periods: ["all"] })).boards.length, 800);
+  same((await fails(direct.correctMany("add", large, { periods: ["all"] }), "conflict")).boards.length, 800);
 });

@@ -5,13 +5,14 @@ use std::fmt::Display;
 use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use kvs::board::{BoardError, BoardRefusal};
+use kvs::board::{BoardError, BoardRefusal, BoardUpdate};
 use kvs::file::FileError;
 use kvs::{DbaError, Outcome, RegisterError, TableError};
 use kvs_frontend::error::{Failure, is_from_standby, storage_error};
 use kvs_frontend::message::{not_strings, one_line};
+use kvs_frontend::types::board::many::{self, BoardOutcome};
 use serde::Serialize;
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
 use utoipa::ToSchema;
 
 use super::json::Json;
@@ -28,6 +29,7 @@ pub(super) enum ErrorCode {
     DifferentGroups,
     Forbidden,
     InProgress,
+    Incomplete,
     Internal,
     Invalid,
     KeyReused,
@@ -75,6 +77,7 @@ impl ErrorCode {
             kvs::Error::Table(TableError::NotUnique { .. }) => Self::NotUnique,
             kvs::Error::Register(RegisterError::NotAnInteger { .. }) => Self::NotAnInteger,
             kvs::Error::Register(RegisterError::Overflow { .. }) => Self::Overflow,
+            kvs::Error::Board(BoardError::Incomplete { .. }) => Self::Incomplete,
             kvs::Error::Board(BoardError::Refused { reason, .. }) => match reason {
                 BoardRefusal::PeriodClosed { .. } => Self::PeriodClosed,
                 BoardRefusal::Overflow { .. } => Self::Overflow,
@@ -105,11 +108,20 @@ pub(super) struct ApiError {
     code: Option<ErrorCode>,
     step: Option<usize>,
     found: Option<Box<RawValue>>,
+    boards: Option<Box<RawValue>>,
 }
 
 impl ApiError {
     pub(super) fn new(status: StatusCode, error: impl Into<String>) -> Self {
-        Self { status, error: error.into(), details: None, code: None, step: None, found: None }
+        Self {
+            status,
+            error: error.into(),
+            details: None,
+            code: None,
+            step: None,
+            found: None,
+            boards: None,
+        }
     }
 
     /// Creates the response for a store error, choosing the status from its outcome.
@@ -175,14 +187,14 @@ impl ApiError {
     }
 
     pub(super) fn into_body(self) -> ErrorResponse {
-        let Self { status, error, details, code, step, found } = self;
+        let Self { status, error, details, code, step, found, boards } = self;
         let (outcome, retry) = details.unzip();
         let changed = outcome.map(|outcome| match outcome {
             Outcome::NotApplied => Changed::No,
             Outcome::Unknown => Changed::Unknown,
         });
         let code = code.unwrap_or_else(|| ErrorCode::of_status(status, retry == Some(true)));
-        ErrorResponse { changed, error, code, retry, step, found }
+        ErrorResponse { changed, error, code, retry, step, found, boards }
     }
 
     pub(super) fn message(&self) -> &str {
@@ -257,6 +269,10 @@ pub(super) struct ErrorResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Value>)]
     found: Option<Box<RawValue>>,
+    /// What a call on many boards did on each of them, in the order of the names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<BoardOutcome>>, nullable = false)]
+    boards: Option<Box<RawValue>>,
 }
 
 /// Whether a failed request may have changed anything.
@@ -310,6 +326,11 @@ impl<E: Into<kvs::Error>> From<E> for ApiError {
                 | BoardRefusal::PeriodClosed { .. } => StatusCode::CONFLICT,
                 _ => generic.status,
             },
+            (kvs::Error::Board(BoardError::Incomplete { boards }), _)
+                if boards.iter().all(is_final) =>
+            {
+                StatusCode::CONFLICT
+            }
             (kvs::Error::File(FileError::Replaced { .. }), _) => StatusCode::PRECONDITION_FAILED,
             (kvs::Error::File(FileError::Exists { .. } | FileError::Reserved { .. }), _)
             | (_, Some(DbaError::WrongType { .. })) => StatusCode::CONFLICT,
@@ -321,6 +342,18 @@ impl<E: Into<kvs::Error>> From<E> for ApiError {
             }
             _ => generic.status,
         };
-        Self { status, code: ErrorCode::of_error(&error), ..generic }
+        let boards = match &error {
+            kvs::Error::Board(BoardError::Incomplete { boards }) => {
+                to_raw_value(&many::outcomes(boards).boards).ok()
+            }
+            _ => None,
+        };
+        Self { status, code: ErrorCode::of_error(&error), boards, ..generic }
     }
+}
+
+/// Returns whether a board has applied or refused its entries, so that a retry would change nothing.
+fn is_final(update: &BoardUpdate) -> bool {
+    let error = update.result.as_ref().err();
+    error.is_none_or(|it| it.outcome() == Outcome::NotApplied && !it.is_retryable())
 }

@@ -13,13 +13,13 @@ public sealed class Boards
     internal Boards(Transport transport) => _transport = transport;
 
     /// <summary>
-    /// Submits scores, and retries until each board has applied or refused them. A refusal is no exception, so check
-    /// <see cref="BoardOutcomes.Complete"/>. Beyond 10,000 boards or 15 MiB, the client sends several requests.
+    /// Submits scores, and retries until each board has applied or refused them. A refusal throws an exception with
+    /// <see cref="KvsException.Boards"/>. Beyond 10,000 boards or 15 MiB, the client sends several requests.
     /// </summary>
     public Task<BoardOutcomes> SubmitManyAsync(
         SubmitMode mode, IEnumerable<BoardSubmission> entries, string? period = null,
         string? idempotencyKey = null, CancellationToken cancellationToken = default) =>
-        InBatchesAsync(entries, (batch, key) => Api.SubmitMany(new() { Mode = mode, Entries = batch }, key, period),
+        InBatchesAsync(entries, (batch, dryRun) => Api.SubmitMany(new() { Mode = mode, Entries = batch }, null, period, dryRun),
             idempotencyKey, cancellationToken);
 
     /// <summary>
@@ -32,7 +32,8 @@ public sealed class Boards
     {
         CorrectMany correction = new() { Mode = mode, Entries = [], Periods = [.. periods], Create = create };
         return InBatchesAsync(
-            entries, (batch, key) => Api.CorrectMany(correction with { Entries = batch }, key), idempotencyKey, cancellationToken);
+            entries, (batch, dryRun) => Api.CorrectMany(correction with { Entries = batch }, null, dryRun),
+            idempotencyKey, cancellationToken);
     }
 
     /// <summary>Returns the boards under a prefix that have the member.</summary>
@@ -63,42 +64,48 @@ public sealed class Boards
         return batches;
     }
 
-    /// <summary>Asks for a retry if the outcome of a board is temporary.</summary>
-    private static IReadOnlyList<BoardOutcome> Final(BoardOutcomes outcomes) =>
-        outcomes.Boards.FirstOrDefault(it => it.Status is BoardStatus.Failed or BoardStatus.Unknown) is { } pending
-            ? throw new UnavailableException($"the board \"{pending.Board}\" failed: {pending.Error}")
-            {
-                Outcome = outcomes.Boards.Any(it => it.Status is BoardStatus.Applied or BoardStatus.Unknown)
-                    ? Outcome.Unknown
-                    : Outcome.NotApplied,
-            }
-            : outcomes.Boards;
-
     /// <summary>Sends one batch at a time. All have the same idempotency key, because each board remembers its own keys.</summary>
     private async Task<BoardOutcomes> InBatchesAsync(
-        IEnumerable<BoardSubmission> entries, Func<List<BoardSubmission>, string, Request<BoardOutcomes>> request,
+        IEnumerable<BoardSubmission> entries, Func<List<BoardSubmission>, bool?, Request<BoardOutcomes>> request,
         string? idempotencyKey, CancellationToken cancellationToken)
     {
         idempotencyKey ??= EncodedRequest.NewKey();
-        List<BoardOutcome> boards = [];
-        bool IsPartlyApplied() => boards.Exists(it => it.Status == BoardStatus.Applied);
-        try
+        var batches = Batches(entries);
+        // A node checks the size limits of one request before it applies that.
+        foreach (var batch in batches.Skip(1))
         {
-            foreach (var batch in Batches(entries))
+            await _transport.CallAsync(request(batch, true) with { IsWrite = false }, cancellationToken).ConfigureAwait(false);
+        }
+        List<BoardOutcome> boards = [];
+        KvsException? failure = null;
+        bool MayHaveApplied() => boards.Exists(it => it.Status is BoardStatus.Applied or BoardStatus.Unknown);
+        foreach (var batch in batches)
+        {
+            try
             {
-                boards.AddRange(await _transport.CallAsync(request(batch, idempotencyKey), Final, cancellationToken).ConfigureAwait(false));
+                var keyed = request(batch, null) with { IdempotencyKey = idempotencyKey };
+                boards.AddRange((await _transport.CallAsync(keyed, cancellationToken).ConfigureAwait(false)).Boards);
+            }
+            catch (KvsException error)
+            {
+                boards.AddRange(error.Boards);
+                failure = error;
+                // Boards that refuse their entries don't stop the others.
+                if (error.IsRetryable || error.Boards.Count == 0)
+                {
+                    break;
+                }
+            }
+            catch (Exception error) when (error is OperationCanceledException or ObjectDisposedException && MayHaveApplied())
+            {
+                throw new WriteCanceledException(idempotencyKey, cancellationToken);
             }
         }
-        catch (KvsException error) when (IsPartlyApplied())
+        if (failure is null)
         {
-            error.Problem += "; only some boards have applied their entries";
-            (error.Outcome, error.IdempotencyKey) = (Outcome.Unknown, idempotencyKey);
-            throw;
+            return new() { Complete = true, Boards = boards };
         }
-        catch (Exception error) when (error is OperationCanceledException or ObjectDisposedException && IsPartlyApplied())
-        {
-            throw new WriteCanceledException(idempotencyKey, cancellationToken);
-        }
-        return new() { Complete = boards.TrueForAll(it => it.Status == BoardStatus.Applied), Boards = boards };
+        (failure.Boards, failure.Outcome) = (boards, MayHaveApplied() ? Outcome.Unknown : failure.Outcome);
+        throw failure;
     }
 }

@@ -36,6 +36,9 @@ public partial class KvsException : Exception
     /// <summary>The <see cref="Client.Step.Index"/> of the transaction's step that a node has refused.</summary>
     public int? Step { get; internal set; }
 
+    /// <summary>What a call on many boards did on each board that has reported, in the order of the names.</summary>
+    public IReadOnlyList<BoardOutcome> Boards { get; internal set; } = [];
+
     /// <summary>Says what happened, whether anything changed, and what to do.</summary>
     public override string Message => Unchanged().Replace(Problem, "") + (Outcome, IsRetryable) switch
     {

@@ -153,6 +153,7 @@ def response_error(response: httpx.Response) -> KvsError:
         kind = NoRouteError if message.startswith("no such route") else NoItemError
     error = ERRORS_BY_CODE.get(str(body.get("code")), kind)(message)
     error.status, error.code, error.step = status, body.get("code"), body.get("step")
+    error.boards = body.get("boards", ())
     if isinstance(error, ConditionFailedError):
         error.found = body.get("found")
     error.outcome = "unknown" if body.get("changed") == "unknown" else "not_applied"

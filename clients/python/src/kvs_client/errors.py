@@ -1,9 +1,10 @@
 """The errors of the client."""
 
 import re
+from collections.abc import Sequence
 from typing import Any, Literal
 
-from .types import ErrorCode
+from .types import BoardOutcome, ErrorCode
 
 Outcome = Literal["not_applied", "unknown"]
 
@@ -24,6 +25,8 @@ class KvsError(Exception):
     """The stable code in a node's response. Later releases may add codes."""
     step: int | None = None
     """The index of the transaction's step that a node has refused, from 0."""
+    boards: Sequence[BoardOutcome] = ()
+    """What a call on many boards did on each board that has reported, in the order of the names."""
     idempotency_key: str | None = None
     """The key of a write. Pass it when you repeat the call, so that the write counts once."""
 

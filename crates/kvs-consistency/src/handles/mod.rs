@@ -23,7 +23,7 @@ mod tests;
 mod timeline;
 mod zset;
 
-pub use board::{Board, BoardUpdate, Boards, Membership, Memberships, Submit};
+pub use board::{Board, Boards, Membership, Memberships, Submit};
 pub use feed::Feed;
 pub use hash::Hash;
 pub use leaderboard::Leaderboard;

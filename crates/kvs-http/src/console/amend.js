@@ -70,10 +70,8 @@ function erasureUnderPrefix(name, then) {
     const found = await get(`${path("memberships", member)}?${new URLSearchParams({ prefix })}`);
     const erase = button("Erase from all", async () => {
       if (!confirm(`Erase ${member} from all boards and leaderboards${prefix && ` under ${prefix}`}? This can't be undone.`)) return;
-      const { boards, denied } = await post("/v1/erase-all", JSON.stringify({ prefix, member }));
-      result.replaceChildren(make("p", {}, `Erased ${member} from ${count(boards.length, "board")}.`), memberships(boards),
-        denied.length ? make("p", { class: "bad" }, `${member} is still on ${count(denied.length, "board")} that you may not write.`) : "",
-        boardTable(["Not erased"], denied.map((board) => [textOrSize(board)])));
+      const { boards } = await post("/v1/erase-all", JSON.stringify({ prefix, member }));
+      result.replaceChildren(make("p", {}, `Erased ${member} from ${count(boards.length, "board")}.`), memberships(boards));
       await then();
     }, { class: "danger" });
     result.replaceChildren(make("p", {}, `${member} is on ${count(found.boards.length, "board")}.`), memberships(found.boards), found.boards.length ? erase : "");

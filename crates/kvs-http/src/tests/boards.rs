@@ -179,7 +179,7 @@ async fn a_retry_on_many_boards_applies_only_what_is_missing() {
     let (at, key) = (league(&kvs).await, "Idempotency-Key: goal\r\n");
     let goal = r#"{"mode":"add","entries":[{"board":"xp","member":"44","score":4},
         {"board":"xp2","member":"44","score":4}]}"#;
-    check(&at, key, &[("post submit-many", goal, 200, r#""xp2","status":"refused""#)]).await;
+    check(&at, key, &[("post submit-many", goal, 409, r#""xp2","status":"refused""#)]).await;
     kvs.board::<u64, i64>("xp2", &kvs::board::Rules::default()).await.unwrap();
     check(&at, key, &[("post submit-many", goal, 200, r#""complete":true"#); 2]).await;
     let again = goal.replacen('{', r#"{"periods":["all"],"#, 1);
@@ -221,4 +221,35 @@ async fn a_removal_that_names_a_period_changes_no_other() {
             assert_eq!(reply.0 >= 400, status == 400, "{periods} {path} {period}: {reply:?}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_call_that_is_too_large_for_one_board_changes_none() {
+    use kvs::board::{Cycle, Rules};
+
+    let kvs = Kvs::memory();
+    let at = serve(app(&kvs), None);
+    let rules = Rules::default().periods([Cycle::Weekly, Cycle::Monthly, Cycle::AllTime]);
+    let small = kvs.board::<String, i64>("a", &rules).await.unwrap();
+    kvs.board::<u64, i64>("b", &rules).await.unwrap();
+    let call = |members: Vec<String>| {
+        let entry = |board, member| json!({ "board": board, "member": member, "score": 1 });
+        let large = members.into_iter().map(|member| entry("b", member));
+        json!({ "mode": "add", "entries": Vec::from_iter(large.chain([entry("a", "0".into())])) })
+    };
+    let numbers = |count: u32| call((0..count).map(|it| it.to_string()).collect());
+    let mut correction = numbers(667);
+    correction["periods"] = json!(["week", "month", "all"]);
+    correction["create"] = json!(true);
+    for (url, body, status, expected) in [
+        ("/v1/submit-many", numbers(667), 400, "too_large"),
+        ("/v1/submit-many?dry_run", numbers(667), 400, "too_large"),
+        ("/v1/submit-many?dry_run", numbers(666), 200, r#""boards":[]"#),
+        ("/v1/submit-many", call(vec!["m".repeat(1_000)]), 400, "too_large"),
+        ("/v1/correct-many", correction, 400, "too_large"),
+    ] {
+        expect(&at, ("post", url, "", &body.to_string()), status, expected).await;
+        assert_eq!(small.len().await.unwrap(), 0, "{url}");
+    }
+    expect(&at, ("post", "/v1/submit-many", "", &numbers(666).to_string()), 200, "applied").await;
 }

@@ -160,7 +160,7 @@ async fn rare_responses_are_documented() {
         ("get", member, "/v1/boards/b/members/ann?strings", "", "", 200),
         ("get", "/v1/boards/{board}", "/v1/boards/b", "", "", 200),
         ("get", cohort, "/v1/boards/b/members/nobody/cohort", "", "", 200),
-        ("post", "/v1/submit-many", "/v1/submit-many", "", many, 200),
+        ("post", "/v1/submit-many", "/v1/submit-many", "", many, 409),
         ("put", file, "/v1/files/d/f", "", "0123", 201),
         ("get", file, "/v1/files/d/f", "Range: bytes=1-2\r\n", "", 206),
         ("get", file, "/v1/files/d/f", "If-None-Match: *\r\n", "", 304),

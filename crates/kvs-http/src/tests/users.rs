@@ -348,14 +348,15 @@ async fn requests_on_many_boards_change_only_writable_ones() {
     let rules = r#"{"columns":[{"name":"a","type":"i64"}],"periods":["day"],"closings":"shown"}"#;
     let goal = r#"{"mode":"add","entries":[{"board":"app:a","member":"ann","score":4},
         {"board":"shown","member":"ann","score":4}]}"#;
-    let erased = r#"{"boards":[{"board":"app:a","periods":["all"]}],"denied":["shown"]}"#;
+    let erased =
+        r#"from 1 of 2 boards; repeat the call as a user who may write the others: \"shown\""#;
     let cases = [
         ("put boards/app:b", rules, 403, ""),
         ("put boards/app:b", &*rules.replace("shown", "app:prizes"), 201, ""),
         ("post submit-many", goal, 403, "nothing was done"),
         ("get boards/app:a/top", "", 200, r#""score":[1]"#),
         ("post submit-many", &*goal.replace("shown", "app:a"), 200, r#""complete":true"#),
-        ("post erase-all", r#"{"prefix":"","member":"ann"}"#, 200, erased),
+        ("post erase-all", r#"{"prefix":"","member":"ann"}"#, 403, erased),
         ("get memberships/ann", "", 200, r#"[{"board":"shown","periods":["all"]}]"#),
     ];
     super::boards::check(&at, &login("app:pw"), &cases).await;

@@ -29,6 +29,18 @@ async fn check(redis: &mut MultiplexedConnection, cases: &[(&str, Value)]) {
     }
 }
 
+/// Sends a request that must fail with `code`, and returns the names of the boards that have refused it.
+async fn refused_boards(redis: &mut MultiplexedConnection, request: &str, code: &str) -> Value {
+    let mut command = redis::Cmd::new();
+    command.arg(Vec::from_iter(request.split(' ')));
+    let error = command.exec_async(redis).await.unwrap_err();
+    assert_eq!(error.code(), Some(code), "{error}");
+    let (_, failed) = error.detail().unwrap().split_once("; failed: ").unwrap();
+    let failed: Value = serde_json::from_str(failed).unwrap();
+    assert_eq!(column(&failed, "status"), json!(["refused"]));
+    column(&failed, "board")
+}
+
 #[tokio::test]
 async fn a_league_shows_cohorts_and_pages_of_results() {
     let (_listening, mut redis) = league(Kvs::memory()).await;
@@ -123,11 +135,12 @@ async fn a_retry_on_many_boards_applies_only_what_is_missing() {
         { "board": "xp/2", "periods": ["all"] },
         { "board": "xp/plain", "periods": ["all"] },
     ]);
+    assert_eq!(refused_boards(&mut redis, goal, "PARTIAL").await, json!(["xp/2"]));
+    let closed = "BOARD.SUBMITMANY ADD PERIOD season:1 ENTRIES xp ann 1";
+    assert_eq!(refused_boards(&mut redis, closed, "ERR").await, json!(["xp"]));
     let cases = [
-        (goal, json!({ "/complete": 0, "/boards/0/changed": [1], "/boards/1/status": "refused" })),
         ("BOARD.DECLARE xp/2 COLUMNS xp", json!({})),
         (goal, json!({ "/complete": 1 })),
-        ("BOARD.SUBMITMANY ADD PERIOD season:1 ENTRIES xp ann 1", json!({ "/complete": 0 })),
         ("BOARD.CORRECTMANY ADD PERIODS all ENTRIES xp ann -1 xp/2 ann -1", json!({})),
         ("BOARD.GET xp ann PERIOD all", json!({ "/score": ["12"] })),
         ("BOARD.GET xp/2 ann", json!({ "/score": ["3"], "/data": "Ann" })),
@@ -150,10 +163,11 @@ async fn text_is_converted_to_the_member_type_of_each_board() {
     let ids = kvs.board::<u64, i64>("xp/ids", &rules).await.unwrap();
     let (_listening, mut redis) = league(kvs.clone()).await;
     let goal = "BOARD.SUBMITMANY ADD ID goal ENTRIES xp 44 4 xp/ids 44 4 xp/ids 7 9";
+    let text = "BOARD.SUBMITMANY ADD ENTRIES xp/ids ann 1";
+    assert_eq!(refused_boards(&mut redis, text, "ERR").await, json!(["xp/ids"]));
     let cases = [
         (goal, json!({ "/complete": 1 })),
         (goal, json!({ "/complete": 1 })),
-        ("BOARD.SUBMITMANY ADD ENTRIES xp/ids ann 1", json!({ "/boards/0/status": "refused" })),
         ("BOARD.CORRECT xp/ids ADD PERIODS season:1 ENTRIES 7 -1", json!({ "/changed": [1] })),
         ("BOARD.SETDATA xp/ids 7 Seven", json!({ "": ["season:1"] })),
         ("BOARD.COHORT xp/ids 44", json!({ "/rank": 2 })),

@@ -106,9 +106,11 @@ impl Leagues {
             }
             None => boards.submit_many(Mode::Add, None, entries).await,
         };
-        for (effect, update) in
-            self.writes.lock().get_mut(index)?.effects.iter_mut().zip(updates.ok()?)
-        {
+        let updates = match updates {
+            Err(BoardError::Incomplete { boards }) => boards,
+            updates => updates.ok()?,
+        };
+        for (effect, update) in self.writes.lock().get_mut(index)?.effects.iter_mut().zip(updates) {
             match update.result {
                 Ok(reply) => {
                     effect

@@ -6,7 +6,7 @@ use kvs_core::{DbaError, Outcome};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::Period;
+use super::{Period, Updated};
 
 /// The reason why a board refused a call. Nothing was changed, and a retry won't help.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
@@ -110,6 +110,51 @@ pub enum BoardError {
     /// The store failed, or a size limit was exceeded.
     #[error(transparent)]
     Dba(#[from] DbaError),
+
+    /// A call on many boards failed on at least one of them. With an idempotency key, repeating it applies only what is missing.
+    #[error("{}", summary(boards))]
+    Incomplete {
+        /// The result on each board, in the order of the names.
+        boards: Vec<BoardUpdate>,
+    },
+}
+
+/// What a call on many boards did on one of them.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct BoardUpdate {
+    /// The board's name.
+    pub board: Vec<u8>,
+    /// Its reply, or an error that says whether the board may have changed.
+    pub result: Result<Updated, BoardError>,
+}
+
+impl BoardUpdate {
+    #[doc(hidden)]
+    pub fn new(board: Vec<u8>, result: Result<Updated, BoardError>) -> Self {
+        Self { board, result }
+    }
+
+    /// Returns the result of the call that has updated `boards`.
+    #[doc(hidden)]
+    pub fn all_applied(boards: Vec<Self>) -> Result<Vec<Self>, BoardError> {
+        match boards.iter().all(|it| it.result.is_ok()) {
+            true => Ok(boards),
+            false => Err(BoardError::Incomplete { boards }),
+        }
+    }
+}
+
+fn errors(boards: &[BoardUpdate]) -> impl Iterator<Item = &BoardError> {
+    boards.iter().filter_map(|it| it.result.as_ref().err())
+}
+
+fn summary(boards: &[BoardUpdate]) -> String {
+    let (failed, total) = (errors(boards).count(), boards.len());
+    let others = if failed < total { ", and the others applied their entries" } else { "" };
+    let first = errors(boards).next().map(ToString::to_string).unwrap_or_default();
+    let first = Outcome::NotApplied.remove_from(&first);
+    format!("{failed} of {total} boards failed{others}; the first error: {first}")
 }
 
 impl BoardError {
@@ -118,12 +163,24 @@ impl BoardError {
         match self {
             Self::Refused { .. } => Outcome::NotApplied,
             Self::Dba(error) => error.outcome(),
+            Self::Incomplete { boards } => {
+                let unchanged = errors(boards).filter(|it| it.outcome() == Outcome::NotApplied);
+                if unchanged.count() == boards.len() {
+                    Outcome::NotApplied
+                } else {
+                    Outcome::Unknown
+                }
+            }
         }
     }
 
     /// Returns whether this is a transaction [conflict](DbaError::is_conflict).
     pub fn is_conflict(&self) -> bool {
-        matches!(self, Self::Dba(error) if error.is_conflict())
+        match self {
+            Self::Refused { .. } => false,
+            Self::Dba(error) => error.is_conflict(),
+            Self::Incomplete { boards } => errors(boards).any(Self::is_conflict),
+        }
     }
 
     /// Converts the error of a step that follows successful ones.
@@ -145,7 +202,11 @@ impl BoardError {
 
     /// Returns whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
-        matches!(self, Self::Dba(error) if error.is_retryable())
+        match self {
+            Self::Refused { .. } => false,
+            Self::Dba(error) => error.is_retryable(),
+            Self::Incomplete { boards } => errors(boards).any(Self::is_retryable),
+        }
     }
 }
 

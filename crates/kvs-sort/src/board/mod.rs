@@ -70,7 +70,7 @@ pub use alter::Alteration;
 pub use closing::{Closing, closings_feed};
 pub use command::{BoardCommand, Query, Submission};
 pub use correction::Correction;
-pub use error::{BoardError, BoardRefusal};
+pub use error::{BoardError, BoardRefusal, BoardUpdate};
 pub use keywords::{ColumnType, Cycle, Direction, Mode, Movement, PeriodKind, RankStyle, Ties};
 pub use league::{Cohort, CohortEntry, CohortView, League, LeagueOptions, Results};
 pub use member::Found;

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use futures_util::StreamExt;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs_core::codec::ordered::OrderedBytes;
-use kvs_core::limits::at_most;
+use kvs_core::limits::{LimitError, MEMBER_LENGTH, at_most, check_partition};
 use kvs_core::{BoxStream, CallOptions, DbaError, Value};
 use kvs_sort::board::{
-    BoardCommand, BoardRefusal, Correction, Mode, Number, Period, Score, Submission, Updated,
+    BoardCommand, BoardRefusal, BoardUpdate, Correction, MEMBER_BYTES_MAX, Mode, Number, Period,
+    Score, Submission, UPDATES_MAX, Updated,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -21,11 +22,16 @@ use crate::registry::{Command, Failure};
 
 /// The maximum number of boards in a call.
 const BOARDS_MAX: usize = 10_000;
+/// The most periods that a board has open: one of each [kind](kvs_sort::board::PeriodKind).
+const OPEN_PERIODS_MAX: usize = 7;
+/// The number of boards whose rules are read concurrently.
+const CONCURRENCY: usize = 32;
 
 impl Executor {
     /// Returns a handle for calls on many boards.
     pub fn boards<M, S>(&self) -> Boards<M, S> {
-        Boards { executor: self.clone(), options: CallOptions::default(), types: PhantomData }
+        let options = CallOptions::default();
+        Boards { executor: self.clone(), options, is_dry_run: false, types: PhantomData }
     }
 }
 
@@ -42,7 +48,11 @@ impl Executor {
 /// }
 /// let boards = kvs.boards::<String, i64>();
 /// let goal = ["league/1", "league/2"].map(|name| (name, ("ann".to_owned(), 4)));
-/// assert!(boards.submit_many(Mode::Add, None, goal).await?.iter().all(|it| it.result.is_ok()));
+/// boards.submit_many(Mode::Add, None, goal).await?;
+///
+/// let goal = ["league/1", "undeclared"].map(|name| (name, ("ann".to_owned(), 4)));
+/// let Err(BoardError::Incomplete { boards: each }) = boards.submit_many(Mode::Add, None, goal).await else { panic!() };
+/// assert!(each[0].result.is_ok() && each[1].result.is_err());
 ///
 /// assert_eq!(boards.memberships("league/", "ann").await?.boards.len(), 2);
 /// assert_eq!(boards.erase_all("league/", "ann").await?.boards[0].periods, [Period::ALL_TIME]);
@@ -51,17 +61,8 @@ impl Executor {
 pub struct Boards<M = String, S = Vec<Number>> {
     pub(super) executor: Executor,
     options: CallOptions,
+    is_dry_run: bool,
     types: PhantomData<fn() -> (M, S)>,
-}
-
-/// What a call on many boards did on one of them.
-#[derive(Debug)]
-#[non_exhaustive]
-pub struct BoardUpdate {
-    /// The board's name.
-    pub board: Vec<u8>,
-    /// Its reply, or an error that says whether the board may have changed.
-    pub result: Result<Updated>,
 }
 
 impl<M, S> Boards<M, S>
@@ -76,6 +77,13 @@ where
         Self { options, ..self }
     }
 
+    /// Returns a handle whose submits and corrections only check their size limits, and return no results.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dry_run(self) -> Self {
+        Self { is_dry_run: true, ..self }
+    }
+
     /// Submits scores to up to 10,000 boards, [without ranks](Board::submit_unranked). A board refuses them unless `period` is open.
     /// Returns one result for each board, in the order of the names.
     ///
@@ -83,14 +91,19 @@ where
     /// only what is missing.
     ///
     /// # Errors
-    /// Fails without changing anything if the call is too large, or a member can't be encoded.
+    /// [`Incomplete`](kvs_sort::board::BoardError::Incomplete), with each board's result, unless all boards have applied their
+    /// scores. Any other error has changed nothing, such as that for exceeding a size limit on one board.
     pub async fn submit_many(
         &self,
         mode: Mode,
         period: Option<Period>,
         entries: impl IntoIterator<Item = (impl Into<Vec<u8>>, impl Into<Submission<M, S>>)>,
     ) -> Result<Vec<BoardUpdate>> {
-        self.update(by_board(entries)?, |submissions| BoardCommand::SubmitUnranked {
+        let entries = by_board(entries)?;
+        let checks = entries.iter().map(|(name, it)| self.check_open_periods(name, it.len()));
+        let checks = Vec::from_iter(checks);
+        stream::iter(checks).buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
+        self.update(entries, |submissions| BoardCommand::SubmitUnranked {
             period,
             mode,
             submissions,
@@ -104,11 +117,33 @@ where
         correction: &Correction,
         entries: impl IntoIterator<Item = (impl Into<Vec<u8>>, impl Into<Submission<M, S>>)>,
     ) -> Result<Vec<BoardUpdate>> {
-        self.update(by_board(entries)?, |submissions| BoardCommand::Correct {
+        let entries = by_board(entries)?;
+        for submissions in entries.values() {
+            check_updates(submissions.len(), correction.periods.len()).map_err(DbaError::from)?;
+        }
+        self.update(entries, |submissions| BoardCommand::Correct {
             correction: correction.clone(),
             submissions,
         })
         .await
+    }
+
+    /// Checks that the board `name` can submit this many `members` to its open periods. Only a large submit reads its rules.
+    async fn check_open_periods(&self, name: &[u8], members: usize) -> Result<()> {
+        if check_updates(members, OPEN_PERIODS_MAX).is_ok() {
+            return Ok(());
+        }
+        let mut options = self.options.clone();
+        options.idempotency_key = None;
+        let board = self.executor.existing_board::<M, S>(name).with(options);
+        match Box::pin(board.info()).await {
+            Ok(Some(info)) => {
+                Ok(check_updates(members, info.rules.kinds().len()).map_err(DbaError::from)?)
+            }
+            Err(error) if error.is_retryable() => Err(error),
+            // The board's own result will say why it takes no scores.
+            Ok(None) | Err(_) => Ok(()),
+        }
     }
 
     async fn update(
@@ -122,6 +157,9 @@ where
             commands.push(board.entity.prepare(Command::Board(command(submissions)))?);
             boards.push(board);
         }
+        if self.is_dry_run {
+            return Ok(Vec::new());
+        }
         let replies: Vec<_> =
             self.run::<std::result::Result<Updated, BoardRefusal>>(commands).collect().await;
         let mut updates = Vec::new();
@@ -131,9 +169,9 @@ where
                 Ok(Err(reason)) => Err(board.refused(reason)),
                 Err(failure) => Err(board.error(failure)),
             };
-            updates.push(BoardUpdate { board: board.entity.name().to_vec(), result });
+            updates.push(BoardUpdate::new(board.entity.name().to_vec(), result));
         }
-        Ok(updates)
+        BoardUpdate::all_applied(updates)
     }
 
     pub(super) fn board(&self, name: Vec<u8>) -> Board<M, S> {
@@ -158,6 +196,22 @@ fn by_board<M: Serialize + DeserializeOwned + 'static, S: Score>(
     for (name, submission) in entries {
         boards.entry(name.into()).or_default().extend(encode([submission])?);
     }
-    at_most("boards in a call", boards.len(), BOARDS_MAX).map_err(DbaError::from)?;
+    check_sizes(&boards).map_err(DbaError::from)?;
     Ok(boards)
+}
+
+/// Checks the limits that a board would otherwise report after the others have changed.
+fn check_sizes(boards: &BTreeMap<Vec<u8>, Submissions>) -> std::result::Result<(), LimitError> {
+    at_most("boards in a call", boards.len(), BOARDS_MAX)?;
+    for (name, submissions) in boards {
+        check_partition(name)?;
+        for submission in submissions {
+            at_most(MEMBER_LENGTH, submission.member.0.len(), MEMBER_BYTES_MAX)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_updates(members: usize, periods: usize) -> std::result::Result<(), LimitError> {
+    at_most("members times periods in a submit", members.saturating_mul(periods), UPDATES_MAX)
 }

@@ -28,7 +28,7 @@ use super::macros::handle;
 use crate::executor::{Entity, Executor};
 use crate::outbox;
 use crate::registry::{Command, DataType, Failure};
-pub use many::{BoardUpdate, Boards};
+pub use many::Boards;
 pub use memberships::{Membership, Memberships};
 pub use submit::Submit;
 

@@ -1,7 +1,8 @@
 //! Calls on many boards, and their shared feed of closings.
 
 use futures_util::TryStreamExt;
-use kvs_sort::board::{BoardCommand, BoardRefusal, Cycle, Mode, Rules};
+use kvs_core::Outcome;
+use kvs_sort::board::{BoardCommand, BoardError, BoardRefusal, Cycle, Mode, Rules};
 
 use super::{DAY, FRIDAY, Fixture, keyed, refusal, score};
 
@@ -11,7 +12,9 @@ async fn a_retry_with_a_key_applies_only_what_is_missing() {
     let declared = f.declare(Rules::default()).await;
     let boards = f.kvs.boards::<String, i64>().with(keyed("goal"));
     let goal = || ["c", "b"].map(|name| (name, score("ann", 4)));
-    let mut first = boards.submit_many(Mode::Add, None, goal()).await.unwrap();
+    let error = boards.submit_many(Mode::Add, None, goal()).await.unwrap_err();
+    assert_eq!((error.outcome(), error.is_retryable()), (Outcome::Unknown, false));
+    let BoardError::Incomplete { boards: mut first } = error else { panic!("{error}") };
     assert_eq!(refusal(first.remove(1).result), BoardRefusal::NotDeclared);
     assert_eq!(declared.len().await.unwrap(), 1);
 

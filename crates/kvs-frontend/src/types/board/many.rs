@@ -43,7 +43,7 @@ pub struct BoardOutcome {
 #[derive(Serialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 pub struct BoardOutcomes {
-    /// Whether all boards have applied their entries.
+    /// Whether all boards have applied their entries. A call for which that is false fails.
     pub complete: bool,
     /// In the order of the names.
     pub boards: Vec<BoardOutcome>,
@@ -63,27 +63,70 @@ pub struct Membership {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 pub struct Memberships {
     pub boards: Vec<Membership>,
-    /// The boards that still have the member after an erasure, because the user may not write them.
+    /// The boards that still have the member after an erasure, because the user may not write them. Such an erasure fails.
     #[cfg_attr(feature = "server", schema(value_type = Vec<JsonData>))]
     pub denied: Vec<Content>,
+}
+
+impl Memberships {
+    /// Returns why an erasure is incomplete, if it is.
+    pub fn shortfall(&self) -> Option<String> {
+        const NAMES_MAX: usize = 100;
+        let (erased, denied) = (self.boards.len(), self.denied.len());
+        let names = self.denied.iter().take(NAMES_MAX).map(|it| format!("{:?}", it.to_string()));
+        let names = Vec::from_iter(names).join(", ");
+        (denied > 0).then(|| {
+            format!(
+                "the member was erased from {erased} of {} boards; repeat the call as a user who may write the others: {names}",
+                erased + denied
+            )
+        })
+    }
 }
 
 fn handle(entities: &Executor) -> Boards {
     entities.boards()
 }
 
-/// Applies entries, each with the name of its board.
+/// Entries, each with the name of its board.
+pub type Entries = Vec<(Vec<u8>, Submission)>;
+
+async fn send(
+    boards: Boards,
+    update: &Update,
+    entries: Entries,
+) -> Result<Vec<BoardUpdate>, BoardError> {
+    match update {
+        Update::Submit(mode, period) => boards.submit_many(*mode, *period, entries).await,
+        Update::Correct(correction) => boards.correct_many(correction, entries).await,
+    }
+}
+
+/// Checks the size limits of an [`update`], and changes nothing.
+#[boxed]
+pub async fn check(
+    entities: &Executor,
+    update: &Update,
+    entries: Entries,
+) -> Result<(), BoardError> {
+    send(handle(&entities.as_text()).dry_run(), update, entries).await.map(drop)
+}
+
+/// Applies entries.
+///
+/// # Errors
+/// Those of [`Boards::submit_many`].
 #[boxed]
 pub async fn update(
     entities: &Executor,
     options: &CallOptions,
     update: &Update,
-    entries: Vec<(Vec<u8>, Submission)>,
+    entries: Entries,
 ) -> Result<Vec<BoardUpdate>, BoardError> {
     let boards = handle(&entities.as_text()).with(options.clone());
-    let mut updates = match update {
-        Update::Submit(mode, period) => boards.submit_many(*mode, *period, entries.clone()).await?,
-        Update::Correct(correction) => boards.correct_many(correction, entries.clone()).await?,
+    let mut updates = match send(boards, update, entries.clone()).await {
+        Err(BoardError::Incomplete { boards }) => boards,
+        result => return result,
     };
     let mismatched =
         updates.iter_mut().filter(|it| it.result.as_ref().is_err_and(StoreError::is_mismatch));
@@ -101,7 +144,7 @@ pub async fn update(
         .await;
     }));
     stream::iter(retries).buffer_unordered(CONCURRENCY).count().await;
-    Ok(updates)
+    BoardUpdate::all_applied(updates)
 }
 
 /// Describes the result of [`update`].

@@ -1,6 +1,7 @@
 //! Requests on many boards.
 
-use kvs::{CallOptions, Kvs};
+use axum::http::StatusCode;
+use kvs::{CallOptions, Kvs, Outcome};
 use kvs_frontend::access::check_key;
 use kvs_frontend::access::users::{Right, User};
 use kvs_frontend::types::board::Update;
@@ -14,9 +15,14 @@ use super::amend::correction;
 use super::{PERIOD, parsed};
 use crate::auth::Caller;
 use crate::request::{JsonBody, Parameters, Path, Store, WriteOptions};
-use crate::response::{ApiResult, Json};
+use crate::response::{ApiError, ApiResult, Json};
 use crate::rights::forbidden;
 use crate::route::{Needs, Parameter, Route};
+
+const DRY_RUN: Parameter = Parameter::flag(
+    "dry_run",
+    "only checks the request, the rights and the size limits, and lists no boards; for a call that needs several requests",
+);
 
 /// Scores for many boards.
 #[derive(Deserialize, ToSchema)]
@@ -34,14 +40,8 @@ async fn submit_many(
     WriteOptions(options): WriteOptions,
     JsonBody(SubmitMany { mode, entries }): JsonBody<SubmitMany>,
 ) -> ApiResult<Json<BoardOutcomes>> {
-    apply(
-        &kvs,
-        &user,
-        &options,
-        Update::Submit(parsed(&mode)?, parameters.parse("period")?),
-        entries,
-    )
-    .await
+    let update = Update::Submit(parsed(&mode)?, parameters.parse("period")?);
+    apply(&kvs, &user, &options, update, entries, parameters).await
 }
 
 /// A correction of many boards.
@@ -62,10 +62,11 @@ struct CorrectMany {
 async fn correct_many(
     Store(kvs): Store,
     Caller(user): Caller,
+    parameters: Parameters,
     WriteOptions(options): WriteOptions,
     JsonBody(CorrectMany { mode, periods, create, entries }): JsonBody<CorrectMany>,
 ) -> ApiResult<Json<BoardOutcomes>> {
-    apply(&kvs, &user, &options, correction(&mode, &periods, create)?, entries).await
+    apply(&kvs, &user, &options, correction(&mode, &periods, create)?, entries, parameters).await
 }
 
 async fn apply(
@@ -74,6 +75,7 @@ async fn apply(
     options: &CallOptions,
     update: Update,
     entries: Vec<BoardSubmission>,
+    mut parameters: Parameters,
 ) -> ApiResult<Json<BoardOutcomes>> {
     for entry in &entries {
         for right in [Right::Read, Right::Write] {
@@ -82,6 +84,10 @@ async fn apply(
         }
     }
     let entries = entries.into_iter().map(Into::into).collect();
+    if parameters.flag(DRY_RUN.name)? {
+        many::check(kvs.entities(), &update, entries).await?;
+        return Ok(Json(many::outcomes(&[])));
+    }
     Ok(Json(many::outcomes(&many::update(kvs.entities(), options, &update, entries).await?)))
 }
 
@@ -110,7 +116,10 @@ async fn erase_all(
     JsonBody(EraseAll { prefix, member }): JsonBody<EraseAll>,
 ) -> ApiResult<Json<Memberships>> {
     let walk = Walk::new(kvs.entities(), prefix.as_bytes(), &member).by(&user);
-    Ok(Json(walk.erase_all().await?))
+    let report = walk.erase_all().await?;
+    let Some(shortfall) = report.shortfall() else { return Ok(Json(report)) };
+    let outcome = if report.boards.is_empty() { Outcome::NotApplied } else { Outcome::Unknown };
+    Err(ApiError::from_outcome(&shortfall, outcome, false).with_status(StatusCode::FORBIDDEN))
 }
 
 const EXAMPLE_OUTCOMES: &str =
@@ -121,13 +130,14 @@ const EXAMPLE_MEMBERSHIPS: &str =
 /// Returns the routes of this module.
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        Route::post("/v1/submit-many", "submit_many", "Submits scores to many boards, and says what happened on each", submit_many)
+        Route::post("/v1/submit-many", "submit_many", "Submits scores to many boards, and fails unless all apply them", submit_many)
             .needs(Needs::Write)
-            .with(&[PERIOD])
+            .with(&[PERIOD, DRY_RUN])
             .example_body(r#"{"mode":"add","entries":[{"board":"race","member":"cid","score":[4,0]}]}"#)
             .example_response(200, EXAMPLE_OUTCOMES),
-        Route::post("/v1/correct-many", "correct_many", "Corrects scores on many boards, and says what happened on each", correct_many)
+        Route::post("/v1/correct-many", "correct_many", "Corrects scores on many boards, and fails unless all apply them", correct_many)
             .needs(Needs::Write)
+            .with(&[DRY_RUN])
             .example_body(r#"{"mode":"add","periods":["season:2"],"entries":[{"board":"race","member":"cid","score":[-4,0]}]}"#)
             .example_response(200, EXAMPLE_OUTCOMES),
         Route::get("/v1/memberships/{member}", "list_memberships", "Lists the boards and leaderboards that have a member", memberships)

@@ -121,7 +121,9 @@ async fn a_typed_client_needs_each_board_and_its_shared_feed() {
     let boards = kvs.boards::<String, i64>().with(options);
     for _ in 0..2 {
         let goal = ["app:a", "secret"].map(|name| (name, ("ann".to_owned(), 4_i64)));
-        assert_refused(boards.submit_many(Mode::Add, None, goal).await.unwrap().remove(1).result);
+        let error = boards.submit_many(Mode::Add, None, goal).await.unwrap_err();
+        let kvs::BoardError::Incomplete { boards: mut each } = error else { panic!("{error}") };
+        assert_refused(each.remove(1).result);
     }
     assert_eq!(own.top(1).await.unwrap().entries[0].score, 4);
     assert_eq!(secret.len().await.unwrap(), 0);

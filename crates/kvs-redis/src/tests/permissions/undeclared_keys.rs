@@ -102,9 +102,12 @@ async fn commands_on_many_boards_change_only_writable_ones() {
     // The prefix is empty.
     let listed = to_json(query(redis, "BOARD.MEMBERSHIPS  ann").await);
     assert_eq!(column(&listed["boards"], "board"), json!(["app:a", "shown"]));
-    let erased = to_json(query(redis, "BOARD.ERASEALL  ann").await);
-    assert_eq!(column(&erased["boards"], "board"), json!(["app:a"]));
-    assert_eq!(erased["denied"], json!(["shown"]));
+    for code in ["PARTIAL", "NOPERM"] {
+        let erase = redis::cmd("BOARD.ERASEALL").arg("").arg("ann").exec_async(redis).await;
+        let error = erase.unwrap_err();
+        assert_eq!(error.code(), Some(code), "{error}");
+        assert!(error.detail().unwrap().ends_with(r#"others: "shown""#), "{error}");
+    }
     let lengths = admin.run("BOARD.LEN app:a; BOARD.LEN shown; BOARD.LEN secret").await;
     assert_eq!(lengths, ":2\r\n:1\r\n:1\r\n");
 }

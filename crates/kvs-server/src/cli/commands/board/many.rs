@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use futures_util::TryStreamExt;
-use kvs::{CallOptions, Kvs, Outcome, ZSet};
+use kvs::{BoardError, CallOptions, Kvs, Outcome, ZSet};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::note;
 use kvs_frontend::types::board::Update;
@@ -37,7 +37,11 @@ async fn apply(
     out: &mut Output,
 ) -> Result {
     let entries = read_lines::<BoardSubmission, _>(file)?;
-    let updates = many::update(target.open().await?.entities(), &options, &update, entries).await?;
+    let kvs = target.open().await?;
+    let updates = match many::update(kvs.entities(), &options, &update, entries).await {
+        Err(BoardError::Incomplete { boards }) => boards,
+        result => result?,
+    };
     let boards = many::outcomes(&updates).boards;
     if out.is_json() {
         boards.iter().try_for_each(|board| out.json(board))?;
