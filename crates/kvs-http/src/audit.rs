@@ -26,6 +26,10 @@ pub(super) enum Audit {
 #[derive(Clone)]
 pub(super) struct Alias(pub(super) String);
 
+/// Marks a response whose refusal the Redis port has reported already.
+#[derive(Clone)]
+pub(super) struct Reported;
+
 /// What the log says about a request, apart from its user.
 pub(super) struct Requested {
     from: SocketAddr,
@@ -54,6 +58,7 @@ impl Requested {
     /// Reports the request of `user` if `response` refuses it.
     pub(super) fn report_if_refused(&self, users: &Users, user: &str, response: &Response) {
         let reason = match response.status() {
+            _ if response.extensions().get::<Reported>().is_some() => return,
             StatusCode::UNAUTHORIZED => Reason::Auth,
             StatusCode::FORBIDDEN => Reason::Command,
             _ => return,

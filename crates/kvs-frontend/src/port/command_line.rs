@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::BoxFuture;
-use kvs::{Database, Outcome};
-use serde::{Deserialize, Serialize};
+use kvs::Database;
+use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::access::users::User;
@@ -56,17 +56,34 @@ pub struct CommandUsage {
 }
 
 /// The reply to a command.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct CommandOutput {
     /// The reply, as `redis-cli` prints it.
     pub output: String,
-    /// Whether it is an error reply.
+    /// Whether it is an error reply. Over HTTP, that is an error response instead.
     pub is_error: bool,
     /// Whether the output has only the start of the reply.
     pub is_truncated: bool,
-    /// Set for an error that is temporary, or that may have left a part of the command's writes.
+    /// The kind of an error reply.
     #[serde(skip)]
-    pub failure: Option<Outcome>,
+    pub failure: Option<CommandFailure>,
+}
+
+/// The kind of an error reply. Nothing changed, unless the variant says otherwise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CommandFailure {
+    /// A retry may succeed.
+    Unavailable,
+    /// The command may have been applied.
+    Unknown,
+    /// The command has changed only some of its keys.
+    Partial,
+    /// A script has failed, perhaps after it had written.
+    Script,
+    Forbidden,
+    Standby,
+    WrongType,
+    Invalid,
 }
 
 /// Why a command has no reply. Nothing changed, except after [`NoReply`](Self::NoReply).

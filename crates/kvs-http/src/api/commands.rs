@@ -5,22 +5,27 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use kvs::entities::Bytes;
 use kvs::env::uncancelled;
-use kvs::{Database, DbaError, Outcome};
+use kvs::{Database, Outcome};
 use kvs_frontend::access::users::User;
 use kvs_frontend::port::command_line::{
-    CommandLine, CommandLineError, CommandOutput, CommandUsage, Effect,
+    CommandFailure, CommandLine, CommandLineError, CommandOutput, CommandUsage, Effect,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::app::App;
+use crate::audit::Reported;
 use crate::auth::Caller;
 use crate::connection::Peer;
+use crate::error::ErrorCode;
 use crate::idempotency::claim::{Claim, End, NO_NAME};
 use crate::idempotency::{self, RequestKey};
 use crate::keyed_request::KeyedRequest;
+use crate::operation::{Describe, Operation};
 use crate::request::{JsonBody, Parameters};
 use crate::response::{ApiError, ApiResult, Json};
 use crate::route::{Needs, Route};
@@ -58,14 +63,14 @@ async fn run(
     RequestKey(sent): RequestKey,
     mut parameters: Parameters,
     JsonBody(request): JsonBody<CommandRequest>,
-) -> ApiResult<Json<CommandOutput>> {
+) -> ApiResult<Reply> {
     let call = Call { app, user, from, database: parameters.database()?, line: request.command };
-    let Some(sent) = sent else { return call.run(None).await.map(Json) };
+    let Some(sent) = sent else { return call.run(None).await.map(Reply::from) };
     let Call { app, user, database, line, .. } = &call;
     let claim = match command_line(app)?.effect(user, *database, line) {
-        Effect::None => return call.run(None).await.map(Json),
+        Effect::None => return call.run(None).await.map(Reply::from),
         Effect::Admin => Claim::in_memory(sent.admin_slot(app, line.as_bytes()), false),
-        Effect::Transaction => return call.run(Some(&sent.text)).await.map(Json),
+        Effect::Transaction => return call.run(Some(&sent.text)).await.map(Reply::from),
         _ => {
             let kvs =
                 app.node.kvs().ok_or_else(ApiError::starting)?.database(user.resolve(*database));
@@ -73,7 +78,47 @@ async fn run(
             Claim::new(&kvs, NO_NAME, request, false)
         }
     };
-    uncancelled(call.run_claimed(claim)).await.map(Json)
+    uncancelled(call.run_claimed(claim)).await.map(Reply)
+}
+
+/// The reply to a command, which has an error status if it is an error reply.
+struct Reply(StoredResponse);
+
+impl From<CommandOutput> for Reply {
+    fn from(output: CommandOutput) -> Self {
+        let Some(failure) = output.failure else {
+            let body = Bytes(serde_json::to_vec(&output).unwrap_or_default());
+            return Self(StoredResponse { status: 200, body, request_digest: None });
+        };
+        let text = output.output.trim_start_matches("(error) ");
+        let refused = ApiError::from_outcome(&text, Outcome::NotApplied, false);
+        let unknown = ApiError::from_outcome(&text, Outcome::Unknown, false);
+        let conflict =
+            |error: ApiError, code| error.with_status(StatusCode::CONFLICT).with_code(code);
+        let error = match failure {
+            CommandFailure::Unavailable => ApiError::from_outcome(&text, Outcome::NotApplied, true),
+            CommandFailure::Unknown => unknown,
+            CommandFailure::Partial => conflict(unknown, ErrorCode::Incomplete),
+            CommandFailure::Script => unknown.with_status(StatusCode::BAD_REQUEST),
+            CommandFailure::Forbidden => refused.with_status(StatusCode::FORBIDDEN),
+            CommandFailure::Standby => conflict(refused, ErrorCode::Standby),
+            CommandFailure::WrongType => conflict(refused, ErrorCode::WrongType),
+            CommandFailure::Invalid => refused,
+        };
+        Self(error.into())
+    }
+}
+
+impl IntoResponse for Reply {
+    fn into_response(self) -> Response {
+        (Extension(Reported), self.0).into_response()
+    }
+}
+
+impl Describe for Reply {
+    fn describe(operation: &mut Operation) {
+        Json::<CommandOutput>::describe(operation);
+    }
 }
 
 /// A command, and who runs it.
@@ -100,25 +145,21 @@ impl Call {
     }
 
     /// Runs a command that can't store its reply with its writes.
-    async fn run_claimed(self, claim: Claim) -> ApiResult<CommandOutput> {
+    async fn run_claimed(self, claim: Claim) -> ApiResult<StoredResponse> {
         if let Some(first) = claim.take().await? {
-            let output = serde_json::from_slice(&first.body.0);
-            return Ok(output.map_err(|error| DbaError::decode("stored reply", error))?);
+            return Ok(first);
         }
-        let output = self.run(None).await;
-        let end = match &output {
-            Ok(CommandOutput { failure: Some(Outcome::Unknown), .. }) => End::Unknown,
-            Ok(CommandOutput { failure: Some(Outcome::NotApplied), .. }) => End::NotApplied,
+        let reply = self.run(None).await.map(|it| (it.failure, Reply::from(it).0));
+        let end = match &reply {
+            Ok((Some(CommandFailure::Unknown), _)) => End::Unknown,
+            Ok((Some(CommandFailure::Unavailable), _)) => End::NotApplied,
             // Any other error is a first reply too, because a script may fail after it has written.
-            Ok(it) => {
-                let body = Bytes(serde_json::to_vec(it).unwrap_or_default());
-                End::Done(StoredResponse { status: 200, body, request_digest: None })
-            }
+            Ok((_, response)) => End::Done(response.clone()),
             Err(error) if error.may_have_changed() => End::Unknown,
             Err(_) => End::NotApplied,
         };
         claim.end(end).await;
-        output
+        reply.map(|(_, response)| response)
     }
 }
 

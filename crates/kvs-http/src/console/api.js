@@ -82,8 +82,10 @@ export const remove = (path) => send("DELETE", path, nothing);
 /** Runs a command of the Redis port, and throws its error reply. Each word is one argument, whatever it contains. */
 export async function command(...words) {
   const quote = (word) => `"${word.replace(/["\\\0-\x1f]/g, (it) => `\\x${it.charCodeAt(0).toString(16).padStart(2, "0")}`)}"`;
-  const { output, is_error } = await post("/v1/commands", JSON.stringify({ command: words.map(quote).join(" ") }));
-  if (is_error) throw new Error(output.replace(/^\(error\) (ERR )?/, ""));
+  await post("/v1/commands", JSON.stringify({ command: words.map(quote).join(" ") })).catch((error) => {
+    error.message = error.message.replace(/^ERR /, "");
+    throw error;
+  });
 }
 
 /** Returns a value's bytes and its TTL in seconds, or null if it has no TTL. */

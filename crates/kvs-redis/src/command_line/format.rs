@@ -1,7 +1,6 @@
 //! Formats a RESP2 reply as `redis-cli` prints it, except that visible Unicode characters stay as they are.
 
-use kvs::Outcome;
-use kvs_frontend::port::command_line::CommandOutput;
+use kvs_frontend::port::command_line::{CommandFailure, CommandOutput};
 use kvs_frontend::status::printable::printable;
 
 use crate::wire::{decimal, is_error, split_line};
@@ -10,23 +9,33 @@ use crate::wire::{decimal, is_error, split_line};
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 
 /// Formats `reply`, which may be cut off. If `is_text`, strings are shown without quotes.
-pub(super) fn output(reply: &[u8], is_text: bool) -> CommandOutput {
+pub(super) fn output(reply: &[u8], is_text: bool, is_script: bool) -> CommandOutput {
     let mut formatter = Formatter { rest: reply, is_text, output: String::new() };
     let is_truncated = formatter.value(0).is_none();
     let mut output = formatter.output;
     if is_truncated {
         output.push_str("\n(the rest of the reply is not shown)");
     }
-    CommandOutput { output, is_error: is_error(reply), is_truncated, failure: failure(reply) }
+    CommandOutput {
+        output,
+        is_error: is_error(reply),
+        is_truncated,
+        failure: failure(reply, is_script),
+    }
 }
 
-/// Returns the outcome that the code of an error reply stands for, if any.
-fn failure(reply: &[u8]) -> Option<Outcome> {
-    match reply.split(u8::is_ascii_whitespace).next()? {
-        b"-UNKNOWN" | b"-PARTIAL" => Some(Outcome::Unknown),
-        b"-UNAVAILABLE" => Some(Outcome::NotApplied),
-        _ => None,
-    }
+/// Returns what the code of an error reply stands for.
+fn failure(reply: &[u8], is_script: bool) -> Option<CommandFailure> {
+    Some(match reply.strip_prefix(b"-")?.split(u8::is_ascii_whitespace).next()? {
+        b"UNAVAILABLE" => CommandFailure::Unavailable,
+        b"UNKNOWN" => CommandFailure::Unknown,
+        b"PARTIAL" => CommandFailure::Partial,
+        b"NOPERM" => CommandFailure::Forbidden,
+        b"READONLY" => CommandFailure::Standby,
+        _ if is_script => CommandFailure::Script,
+        b"WRONGTYPE" => CommandFailure::WrongType,
+        _ => CommandFailure::Invalid,
+    })
 }
 
 struct Formatter<'a> {
@@ -112,8 +121,8 @@ mod tests {
             ),
         ];
         for (reply, expected) in cases {
-            assert_eq!(output(reply, false).output, expected);
+            assert_eq!(output(reply, false, false).output, expected);
         }
-        assert_eq!(output(b"$4\r\na\r\nb\r\n", true).output, "a\nb");
+        assert_eq!(output(b"$4\r\na\r\nb\r\n", true, false).output, "a\nb");
     }
 }

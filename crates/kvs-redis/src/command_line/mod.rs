@@ -98,7 +98,8 @@ async fn run(
                 }
                 reply = only_element(reply);
             }
-            Ok(format::output(&reply, command.is_some_and(|it| it.has(Flag::ReturnsText))))
+            let has = |flag| command.is_some_and(|it| it.has(flag));
+            Ok(format::output(&reply, has(Flag::ReturnsText), has(Flag::RunsScript)))
         }
         _ => Err(CommandLineError::NoReply),
     }

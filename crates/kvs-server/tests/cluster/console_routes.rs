@@ -163,14 +163,14 @@ fn commands_run_with_the_callers_rights() {
     for (login, database, command, expected) in [
         (ADMIN, 0, r#"SET greeting "two words\n\xff""#, "OK"),
         (READ_ONLY, 0, "get greeting", r#""two words\n\xff""#),
-        (READ_ONLY, 0, "DEL greeting", "(error) NOPERM"),
+        (READ_ONLY, 0, "DEL greeting", "NOPERM"),
         (READ_ONLY, 1, "GET greeting", "(nil)"),
         (APP, 0, "RPUSH app:list private-value b", "(integer) 2"),
         (ADMIN, 2, "LRANGE app:list 0 -1", "1) \"private-value\"\n2) \"b\""),
-        (APP, 0, "GET greeting", "(error) NOPERM"),
-        (APP, 0, "FLUSHALL", "(error) NOPERM"),
+        (APP, 0, "GET greeting", "NOPERM"),
+        (APP, 0, "FLUSHALL", "NOPERM"),
         (ADMIN, 0, "INFO server", "# Server\n"),
-        (ADMIN, 0, "NOSUCH", "(error) ERR unknown command"),
+        (ADMIN, 0, "NOSUCH", "ERR unknown command"),
         (ADMIN, 0, "XREAD STREAMS block 0", "(nil)"),
         (ADMIN, 0, "XREAD BLOCK 0 STREAMS events $", "XREAD would block"),
         (ADMIN, 0, "BLPOP queue 0", "BLPOP would block"),
@@ -184,6 +184,23 @@ fn commands_run_with_the_callers_rights() {
     ] {
         let output = server.run(login, database, command);
         assert!(output.starts_with(expected), "{login}: {command}: {output}");
+    }
+    for (login, command, status, code, changed) in [
+        (ADMIN, "NOSUCH", 400, "invalid", "no"),
+        (ADMIN, "LLEN greeting", 409, "wrong_type", "no"),
+        (READ_ONLY, "DEL greeting", 403, "forbidden", "no"),
+        (
+            ADMIN,
+            r#"EVAL "redis.call('SET', KEYS[1], 1) error('no')" 1 a"#,
+            400,
+            "invalid",
+            "unknown",
+        ),
+    ] {
+        let body = json!({ "command": command }).to_string();
+        let (found, error) = server.ask(login, "POST /v1/commands", &body);
+        assert!(found == status && error["code"] == code, "{command}: {found} {error}");
+        assert_eq!(error["changed"], changed, "{command}");
     }
     // A refused database must not fall back to the user's own.
     assert!(server.run(APP, 1, "DEL app:list").contains("No permissions"));

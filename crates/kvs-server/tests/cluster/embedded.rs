@@ -213,7 +213,7 @@ async fn commands_over_http_are_applied_once() {
         ("a", "INCRBY coins 50", 200, "(integer) 50"),
         ("a", "INCRBY coins 60", 422, "already used"),
         ("a", "STRLEN coins", 200, "(integer) 2"),
-        ("b", "INCRBY coins", 200, "wrong number of arguments"),
+        ("b", "INCRBY coins", 400, "wrong number of arguments"),
         ("b", "EVAL \"return redis.call('INCR', KEYS[1])\" 1 coins", 200, "(integer) 51"),
         ("b", "EVAL \"return redis.call('INCR', KEYS[1])\" 1 coins", 200, "(integer) 51"),
         // These keys are in different buckets.
