@@ -146,9 +146,10 @@ impl Endpoint {
         if let Some(write) = steps.write
             && let Some(claim) = write.claim(&self.app, &mut head).await?
         {
-            let (this, steps) = (self.clone(), steps.clone());
+            let (this, steps, claim) = (self.clone(), steps.clone(), Arc::new(claim));
+            head.extensions.insert(claim.clone());
             let run = move |body| async move { this.run(&steps, head, body).await.into_response() };
-            return idempotency::once(write, claim, body, run).await;
+            return idempotency::once(write, self.app.id_window, claim, body, run).await;
         }
         self.run(steps, head, body).await
     }

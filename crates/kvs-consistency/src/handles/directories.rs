@@ -14,7 +14,13 @@ use crate::routing::Entities;
 impl Executor {
     /// Returns a handle to the directory `name`, whose files keep their chunks in `chunks`.
     pub fn files(&self, name: impl Into<Vec<u8>>, chunks: Arc<dyn Dba>, env: Env) -> Files {
-        Files::over(Arc::new(EntityDirectories(self.router())), chunks, name, env)
+        Files::over(self.directories(), chunks, name, env)
+    }
+
+    /// Returns what runs the commands of directories.
+    #[doc(hidden)]
+    pub fn directories(&self) -> Arc<dyn Directories> {
+        Arc::new(EntityDirectories(self.router()))
     }
 }
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::command::{DirectoryAnswer, DirectoryCommand, Step};
+use super::command::{DirectoryAnswer, DirectoryCommand, Step, directory_event};
+use super::reserved::Reservation;
 use super::rows::{Extent, FileId, FileRow, Garbage};
 use super::{FileError, FileInfo, FileStream, Result};
 use crate::entity::{self, EntityStore};
@@ -40,12 +41,24 @@ impl Directories for LocalDirectories {
 #[derive(Clone)]
 pub(super) struct Access {
     pub(super) directories: Arc<dyn Directories>,
+    /// Runs the commands that change a file, if `directories` doesn't.
+    pub(super) commits: Option<Arc<dyn Directories>>,
+    pub(super) reservation: Option<Arc<Reservation>>,
     pub(super) name: Arc<[u8]>,
 }
 
 impl Access {
+    pub(super) fn new(directories: Arc<dyn Directories>, name: Arc<[u8]>) -> Self {
+        Self { directories, commits: None, reservation: None, name }
+    }
+
     pub(super) async fn run(&self, step: Step) -> Result<DirectoryAnswer> {
-        self.directories.run(self.name.clone(), DirectoryCommand(step)).await
+        if let Some((reservation, file)) = self.reservation.as_ref().zip(step.changed_file()) {
+            reservation.check(self, file).await?;
+        }
+        let command = DirectoryCommand(step);
+        let commits = self.commits.as_ref().filter(|_| directory_event(&command).is_some());
+        commits.unwrap_or(&self.directories).run(self.name.clone(), command).await
     }
 
     /// Returns whether the directory exists.

@@ -161,6 +161,16 @@ macro_rules! answers {
 }
 
 impl DirectoryAnswer {
+    /// For the reply to a write, returns the file's new size, which is 0 after a delete. Returns `None` if no file has changed.
+    #[doc(hidden)]
+    pub fn changed_size(&self) -> Option<u64> {
+        match self.0 {
+            Found::Span(_, size) => Some(size),
+            Found::Whether(true) => Some(0),
+            _ => None,
+        }
+    }
+
     answers! {
         whether Whether(whether) -> bool = whether,
         span Span(start, end) -> Range<u64> = start..end,

@@ -178,7 +178,7 @@ impl Files {
         env: Env,
     ) -> Self {
         Self {
-            directory: Access { directories, name: name.into().into() },
+            directory: Access::new(directories, name.into().into()),
             chunks: Chunks::new(chunks),
             env,
             chunk_bytes: const { NonZeroU32::new(CHUNK_BYTES_DEFAULT).unwrap() },
@@ -202,6 +202,13 @@ impl Files {
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
         Self { grace, ..self }
+    }
+
+    /// Sends the one command of each write that changes a file to `commits`, which can run it in a transaction.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn committing_through(self, commits: Arc<dyn Directories>) -> Self {
+        Self { directory: Access { commits: Some(commits), ..self.directory }, ..self }
     }
 
     /// Creates an empty file.

@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
-
-use super::access::{Access, Directories};
-use super::command::{DirectoryAnswer, DirectoryCommand, Step};
+use super::access::Access;
+use super::command::{DirectoryCommand, Step};
 use super::{FileError, Files, Result};
 
 impl Files {
@@ -16,31 +14,24 @@ impl Files {
     /// See the [module](crate::file) for an example.
     #[must_use]
     pub fn reserved_by(self, marker: &'static str, owner: String) -> Self {
-        let Access { directories: inner, name } = self.directory;
-        let directories = Arc::new(Reserved { inner, marker, owner });
-        Self { directory: Access { directories, name }, ..self }
+        let reservation = Some(Arc::new(Reservation { marker, owner }));
+        Self { directory: Access { reservation, ..self.directory }, ..self }
     }
 }
 
-struct Reserved {
-    inner: Arc<dyn Directories>,
+pub(super) struct Reservation {
     marker: &'static str,
     owner: String,
 }
 
-#[async_trait]
-impl Directories for Reserved {
-    async fn run(&self, name: Arc<[u8]>, command: DirectoryCommand) -> Result<DirectoryAnswer> {
-        if let Some(file) = command.0.changed_file() {
-            let marker = DirectoryCommand(Step::File { name: self.marker.to_owned() });
-            if file == self.marker || self.inner.run(name.clone(), marker).await?.file()?.is_some()
-            {
-                return Err(FileError::Reserved {
-                    name: file.to_owned(),
-                    owner: self.owner.clone(),
-                });
-            }
+impl Reservation {
+    /// Refuses a change to `file` if the directory is reserved.
+    pub(super) async fn check(&self, directory: &Access, file: &str) -> Result<()> {
+        let marker = DirectoryCommand(Step::File { name: self.marker.to_owned() });
+        let Access { directories, name, .. } = directory;
+        if file == self.marker || directories.run(name.clone(), marker).await?.file()?.is_some() {
+            return Err(FileError::Reserved { name: file.to_owned(), owner: self.owner.clone() });
         }
-        self.inner.run(name, command).await
+        Ok(())
     }
 }

@@ -6,12 +6,14 @@ use axum::http::{HeaderMap, StatusCode};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use headers::{AcceptRanges, ContentLength, ContentRange, ContentType, HeaderMapExt, IfRange};
 use kvs::Condition;
+use kvs::entities::Bytes;
 use kvs::file::{FileError, FileInfo};
 use kvs_frontend::port::file_gc::collect_garbage;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::replies::Uploaded;
+use crate::idempotency::fenced::Fence;
 use crate::operation::{Content, Describe, Operation};
 use crate::preconditions::{self, Preconditions, Validators};
 use crate::request::{Parameters, Path, Store};
@@ -59,6 +61,11 @@ fn validators(file: &FileInfo) -> Validators {
 /// Checks the preconditions of a write to an existing file. The write must then be one of the `_if_unchanged` methods.
 fn check(preconditions: &Preconditions, file: &FileInfo) -> Result<(), ApiError> {
     preconditions.check_write(Some(&validators(file)))
+}
+
+/// Returns the response to an upload, as its idempotency key stores it.
+fn uploaded(status: StatusCode, size: u64) -> (StatusCode, Bytes) {
+    (status, Bytes(serde_json::to_vec(&Uploaded { size }).unwrap_or_default()))
 }
 
 /// Returns a page of a directory's files, sorted by name.
@@ -133,9 +140,10 @@ async fn put(
     Path((directory, name)): Path<(String, String)>,
     mut parameters: Parameters,
     preconditions: Preconditions,
+    fence: Fence,
     body: Body,
 ) -> ApiResult<Created<Uploaded>> {
-    let files = kvs.files(&*directory);
+    let files = fence.files(kvs.files(&*directory), |size| uploaded(StatusCode::CREATED, size));
     let source = match parameters.take("copy") {
         None => transfer.receive(body),
         Some(other) => Box::pin(files.read(&other).await?.map_err(std::io::Error::other)),
@@ -156,7 +164,7 @@ async fn put(
         }
     };
     // An upload that lost a race leaves chunks behind, too.
-    collect_garbage(files);
+    collect_garbage(kvs.files(&*directory));
     match stored {
         Err(FileError::Exists { .. }) => Err(preconditions::failed()),
         size => Ok(Created(Uploaded { size: size? })),
@@ -169,9 +177,11 @@ async fn append(
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
     preconditions: Preconditions,
+    fence: Fence,
     body: Body,
 ) -> ApiResult<Json<Uploaded>> {
-    let (files, source) = (kvs.files(&*directory), transfer.receive(body));
+    let files = fence.files(kvs.files(&*directory), |size| uploaded(StatusCode::OK, size));
+    let source = transfer.receive(body);
     let added = match preconditions.on_existence() {
         Some(Condition::Always | Condition::IfPresent) => files.append(&name, source).await?,
         _ => {
@@ -180,7 +190,7 @@ async fn append(
             files
                 .append_if_unchanged(&seen, source)
                 .await
-                .inspect_err(|_| collect_garbage(files))?
+                .inspect_err(|_| collect_garbage(kvs.files(&*directory)))?
         }
     };
     Ok(Json(Uploaded { size: added.end }))
@@ -191,8 +201,9 @@ async fn delete(
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
     preconditions: Preconditions,
+    fence: Fence,
 ) -> ApiResult<NoContent> {
-    let files = kvs.files(&*directory);
+    let files = fence.files(kvs.files(&*directory), |_| (StatusCode::NO_CONTENT, Bytes::default()));
     if let Some(Condition::Always | Condition::IfPresent) = preconditions.on_existence() {
         if !files.delete(&name).await? {
             return Err(ApiError::not_found(format!(
@@ -204,7 +215,7 @@ async fn delete(
         check(&preconditions, &seen)?;
         files.delete_if_unchanged(&seen).await?;
     }
-    collect_garbage(files);
+    collect_garbage(kvs.files(&*directory));
     Ok(NoContent)
 }
 

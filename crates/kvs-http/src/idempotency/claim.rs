@@ -5,14 +5,17 @@
 //! same two steps use the node's [memory](super::memory).
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
 
 use axum::http::StatusCode;
+use kvs::entities::{Bytes, Executor};
 use kvs::env::Env;
 use kvs::{CallOptions, CommandId, DbaError, Kvs, Outcome, Value};
 use serde::{Deserialize, Serialize};
 
 use super::attempts::{self, Attempt};
-use super::digest::BodyHashes;
+use super::digest::{BodyHashes, Digest};
 use super::memory::Slot;
 use crate::error::ErrorCode;
 use crate::keyed_request::KeyedRequest;
@@ -23,6 +26,8 @@ use crate::stored_response::StoredResponse;
 pub(crate) const NO_NAME: &str = "/v1";
 /// A repeatable request takes over a claim of this age, even if its attempt is not known to have died.
 const ABANDONED_AFTER_MS: u64 = 60_000;
+/// Keeps a very short window from turning the renewal of a claim into a busy loop.
+const RENEWAL_PAUSE_MIN: Duration = Duration::from_millis(100);
 
 /// How a request ended.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -39,6 +44,8 @@ pub(super) enum State {
     /// The [`CommandId`] of the attempt that has claimed the key.
     Running([u8; 16]),
     Ended(End),
+    /// Like `Running`, for a [fenced](super::fenced) attempt, which has changed nothing yet.
+    Fenced([u8; 16]),
 }
 
 /// Where the state of a key is stored.
@@ -53,6 +60,10 @@ pub(crate) struct Claim {
     attempt: Attempt,
     /// Whether running the request twice in a row does the same as running it once.
     is_repeatable: bool,
+    /// Whether the request changes data only through [`commit`](Self::commit).
+    is_fenced: bool,
+    /// The digest of the request's body.
+    pub(super) body: Digest,
 }
 
 impl Claim {
@@ -60,13 +71,22 @@ impl Claim {
     pub(crate) fn new(kvs: &Kvs, name: &str, request: KeyedRequest, is_repeatable: bool) -> Self {
         let names = BTreeSet::from([name.into()]);
         let storage = Storage::Entity { kvs: Box::new(kvs.clone()), names, request };
-        Self { storage, attempt: Attempt::begin(kvs.command_id()), is_repeatable }
+        Self::of(storage, kvs.command_id(), is_repeatable)
     }
 
     /// Prepares a claim that only this node knows.
     pub(crate) fn in_memory(slot: Slot, is_repeatable: bool) -> Self {
-        let attempt = Attempt::begin(CommandId::new(&Env::system()));
-        Self { storage: Storage::Memory(slot), attempt, is_repeatable }
+        Self::of(Storage::Memory(slot), CommandId::new(&Env::system()), is_repeatable)
+    }
+
+    fn of(storage: Storage, id: CommandId, is_repeatable: bool) -> Self {
+        let (attempt, body) = (Attempt::begin(id), Digest::default());
+        Self { storage, attempt, is_repeatable, is_fenced: false, body }
+    }
+
+    /// Sets whether the request changes data only through [`commit`](Self::commit).
+    pub(super) fn fenced(self, is_fenced: bool) -> Self {
+        Self { is_fenced, ..self }
     }
 
     /// Returns the response to an earlier attempt, or else claims the key. The caller must then run the request, and call
@@ -75,18 +95,10 @@ impl Claim {
     /// # Errors
     /// Fails with 409 if an earlier attempt is running, or has an unknown outcome and must not be repeated.
     pub(crate) async fn take(&self) -> ApiResult<Option<StoredResponse>> {
-        let conflict = |problem: &str, may_retry| {
-            ApiError::from_outcome(&problem, Outcome::Unknown, may_retry)
-                .with_status(StatusCode::CONFLICT)
-        };
         match self.try_take().await {
             Ok(None) => Ok(None),
             Ok(Some(State::Ended(End::Done(first)))) => Ok(Some(first)),
-            Ok(Some(State::Running(_))) => Err(conflict(
-                "a request with this Idempotency-Key is in progress, or its node has failed; retry later. If that node has \
-                 exited and this persists, check the data, and use a new key",
-                true,
-            ).with_code(ErrorCode::InProgress)),
+            Ok(Some(State::Running(_) | State::Fenced(_))) => Err(in_progress()),
             Ok(Some(State::Ended(_))) => Err(conflict(
                 "a request with this Idempotency-Key failed, and may have been applied in part; check the data, and use a \
                  new key",
@@ -102,12 +114,63 @@ impl Claim {
     }
 
     /// Records how the request ended. If that fails, retries find the claim and don't run it again.
-    pub(crate) async fn end(&self, end: End) {
-        if let Err(error) =
-            self.store_if(&|state| *state == self.running(), State::Ended(end)).await
-        {
-            let error = error.message();
-            tracing::warn!(target: "kvs::http::idempotency::claim", error, "cannot store the response to a request with an idempotency key");
+    /// Returns whether the key was found in another state than this attempt's claim.
+    pub(crate) async fn end(&self, end: End) -> bool {
+        match self.store_if(&|state| *state == self.running(), State::Ended(end)).await {
+            Ok(other) => other.is_some(),
+            Err(error) => {
+                let error = error.message();
+                tracing::warn!(target: "kvs::http::idempotency::claim", error, "cannot store the response to a request with an idempotency key");
+                false
+            }
+        }
+    }
+
+    /// Returns the response to store for a request whose body has been read.
+    pub(super) fn response(&self, status: StatusCode, body: Bytes) -> StoredResponse {
+        let request_digest = self.body.get().map(BodyHashes::digest);
+        StoredResponse { status: status.as_u16(), body, request_digest }
+    }
+
+    /// Runs `change` in a transaction on the claim's entity, unless the attempt has lost its claim. If `change` returns a
+    /// response, the transaction stores it. Otherwise it renews the claim.
+    pub(super) async fn commit<T, E, F>(&self, change: impl Fn(&Executor) -> F) -> Result<T, E>
+    where
+        E: From<DbaError>,
+        F: Future<Output = Result<(T, Option<(StatusCode, Bytes)>), E>>,
+    {
+        let Storage::Entity { kvs, names, request } = &self.storage else {
+            return Err(lost_claim().into());
+        };
+        let (options, env) = (CallOptions::default(), Env::system());
+        let committing = kvs.entities().transact(names.clone(), &options, &env, |step| {
+            let changing = change(&step);
+            async move {
+                let mut request = request.clone();
+                let found = request.find_reply(&step, names).await?;
+                if found != Some(self.running().to_bytes()?) {
+                    return Err(E::from(lost_claim()));
+                }
+                let (value, response) = changing.await?;
+                let state = match response {
+                    Some((status, body)) => State::Ended(End::Done(self.response(status, body))),
+                    None => self.running(),
+                };
+                step.store_reply(names, request.request(), state.to_bytes()?).await?;
+                Ok::<T, E>(value)
+            }
+        });
+        committing.await
+    }
+
+    /// Keeps a fenced claim from expiring during a request that takes longer than the key's `window`.
+    pub(super) async fn renew(&self, window: Duration) -> Infallible {
+        loop {
+            tokio::time::sleep((window / 4).max(RENEWAL_PAUSE_MIN)).await;
+            if self.is_fenced {
+                // If the claim is lost, the request's own commit reports that.
+                self.commit(|_| std::future::ready(Ok::<_, DbaError>(((), None)))).await.ok();
+            }
         }
     }
 
@@ -127,16 +190,16 @@ impl Claim {
     }
 
     fn running(&self) -> State {
-        State::Running(*self.attempt.id().as_bytes())
+        let id = *self.attempt.id().as_bytes();
+        if self.is_fenced { State::Fenced(id) } else { State::Running(id) }
     }
 
     /// Claims the key, or returns the state that prevents it.
     async fn try_take(&self) -> ApiResult<Option<State>> {
         let found = self.store_if(&|state| self.may_follow(state), self.running()).await?;
-        if let (Some(dead @ State::Running(other)), Storage::Entity { kvs, .. }) =
-            (&found, &self.storage)
-            && self.is_repeatable
-            && attempts::has_died(kvs, other).await
+        if let (Some(dead), Storage::Entity { kvs, .. }) = (&found, &self.storage)
+            && let Some(other) = self.replaceable_attempt(dead)
+            && attempts::has_died(kvs, other.as_bytes()).await
         {
             return self
                 .store_if(&|state| state == dead || self.may_follow(state), self.running())
@@ -151,14 +214,20 @@ impl Claim {
             State::Ended(End::Done(_)) => false,
             State::Ended(End::NotApplied) => true,
             State::Ended(End::Unknown) => self.is_repeatable,
-            State::Running(other) => {
-                let age_ms = self
-                    .attempt
-                    .id()
-                    .made_ms()
-                    .saturating_sub(CommandId::from_bytes(*other).made_ms());
-                self.is_repeatable && age_ms >= ABANDONED_AFTER_MS
+            State::Running(_) | State::Fenced(_) => {
+                let age_ms =
+                    |it: CommandId| self.attempt.id().made_ms().saturating_sub(it.made_ms());
+                self.replaceable_attempt(state).is_some_and(|it| age_ms(it) >= ABANDONED_AFTER_MS)
             }
+        }
+    }
+
+    /// Returns the attempt that holds the claim, if this one may take over once that has died.
+    fn replaceable_attempt(&self, state: &State) -> Option<CommandId> {
+        match state {
+            State::Running(id) if self.is_repeatable => Some(CommandId::from_bytes(*id)),
+            State::Fenced(id) => Some(CommandId::from_bytes(*id)),
+            _ => None,
         }
     }
 
@@ -186,12 +255,34 @@ impl Claim {
     }
 }
 
+fn conflict(problem: &str, may_retry: bool) -> ApiError {
+    ApiError::from_outcome(&problem, Outcome::Unknown, may_retry).with_status(StatusCode::CONFLICT)
+}
+
+/// Returns the response to an attempt whose key another attempt holds.
+pub(super) fn in_progress() -> ApiError {
+    let problem = "a request with this Idempotency-Key is in progress, or its node has failed; retry later. If that node has \
+                   exited and this persists, check the data, and use a new key";
+    conflict(problem, true).with_code(ErrorCode::InProgress)
+}
+
+fn lost_claim() -> DbaError {
+    DbaError::Ring {
+        operation: "write",
+        reason: "this attempt has lost the claim to its idempotency key".to_owned(),
+        outcome: Outcome::NotApplied,
+        is_retryable: true,
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use kvs::IdempotencyKey;
-    use kvs::entities::Bytes;
 
     use super::*;
+    use crate::idempotency::fenced::Fence;
 
     fn keyed_request() -> KeyedRequest {
         KeyedRequest::new(IdempotencyKey::new("k").unwrap().request(b""), None)
@@ -208,6 +299,7 @@ mod tests {
             (State::Ended(End::Done(done())), vec![1, 0, 200, 1, 2, b'{', b'}', 1, 7]),
             (State::Ended(End::NotApplied), vec![1, 1]),
             (State::Ended(End::Unknown), vec![1, 2]),
+            (State::Fenced([9; 16]), [&[2][..], &[9; 16]].concat()),
         ] {
             assert_eq!(state.to_bytes().unwrap(), [&[1, 1][..], &bytes].concat());
         }
@@ -224,6 +316,35 @@ mod tests {
             drop(first);
             assert_eq!(retry.take().await.is_ok(), is_repeatable);
         }
+    }
+
+    #[tokio::test]
+    async fn only_the_attempt_that_holds_a_fenced_claim_changes_the_file() {
+        let kvs = Kvs::memory();
+        kvs.files("name").put_bytes("log", b"").await.unwrap();
+        let [late, retry, last] = [0, 1, 2].map(|minutes| {
+            let now_ms = 1_000 + minutes * ABANDONED_AFTER_MS;
+            Arc::new(Claim {
+                attempt: Attempt::begin(CommandId::new(&Env::manual(now_ms, now_ms).0)),
+                ..Claim::new(&kvs, "name", keyed_request(), false).fenced(true)
+            })
+        });
+        let files = |claim: &Arc<Claim>| {
+            let respond = |size: u64| (StatusCode::OK, Bytes(size.to_string().into()));
+            Fence(Some(claim.clone())).files(kvs.files("name"), respond)
+        };
+        for claim in [&late, &retry] {
+            assert_eq!(claim.take().await.unwrap(), None);
+        }
+        files(&late).append_bytes("log", b"early").await.unwrap_err();
+        files(&retry).append_bytes("log", b"once").await.unwrap();
+        files(&late).put_bytes("log", b"late").await.unwrap_err();
+        files(&late).delete("log").await.unwrap_err();
+        assert!(late.end(End::NotApplied).await);
+
+        // The retry has stored its response with the append, although it never ended.
+        assert_eq!(last.take().await.unwrap().unwrap().body.0, b"4");
+        assert_eq!(kvs.files("name").size("log").await.unwrap(), 4);
     }
 
     #[tokio::test]

@@ -68,10 +68,9 @@ impl Digest {
     }
 }
 
-/// Returns a body with the same content, and its future digest.
-pub(super) fn observe(body: Body, is_json: bool) -> (Body, Digest) {
-    let digest = Digest::default();
-    (Body::new(Observed { body, hasher: Hasher::new(is_json), digest: digest.clone() }), digest)
+/// Returns a body with the same content, which sets `digest`.
+pub(super) fn observe(body: Body, is_json: bool, digest: Digest) -> Body {
+    Body::new(Observed { body, hasher: Hasher::new(is_json), digest })
 }
 
 /// Reads a body only for its digest.

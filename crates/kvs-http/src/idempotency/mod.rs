@@ -2,7 +2,8 @@
 //!
 //! - A write that is one command takes [`WriteOptions`]. The entity stores the reply in the same batch as the write.
 //! - Every other write runs inside [`once`], which [`claim`]s the key first and stores the response afterwards.
-//!   The [middleware](super::middleware) does that for each write, so a route can't ignore the header.
+//!   The [middleware](super::middleware) does that for each write, so a route can't ignore the header. A write to a file is
+//!   [`fenced`]: it stores the response together with its last step.
 //!
 //! The keys of administrative requests stay in the node's [`memory`].
 //!
@@ -11,7 +12,10 @@
 pub(super) mod attempts;
 pub(super) mod claim;
 mod digest;
+pub(super) mod fenced;
 pub(super) mod memory;
+
+use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
 use axum::extract::FromRequestParts;
@@ -22,6 +26,7 @@ use kvs::entities::Bytes;
 use kvs::env::uncancelled;
 use kvs::{CallOptions, IdempotencyKey, Outcome};
 use kvs_frontend::access::idempotency_text;
+use kvs_frontend::parse::id_window::IdWindow;
 
 use super::app::App;
 use super::auth::Caller;
@@ -32,7 +37,6 @@ use super::response::{ApiError, ApiResult};
 use super::route::{Needs, Route};
 use super::stored_response::StoredResponse;
 use claim::{Claim, End, NO_NAME};
-use digest::BodyHashes;
 use memory::Slot;
 
 pub(super) const HEADER: &str = "idempotency-key";
@@ -123,6 +127,7 @@ pub(super) struct WriteRoute {
     id: &'static str,
     is_admin: bool,
     is_repeatable: bool,
+    is_fenced: bool,
     takes_json: bool,
 }
 
@@ -133,6 +138,7 @@ impl WriteRoute {
             id: route.id,
             is_admin: route.needs == Needs::Admin,
             is_repeatable: route.is_repeatable,
+            is_fenced: route.operation.is_fenced,
             takes_json: route
                 .operation
                 .body
@@ -154,7 +160,7 @@ impl WriteRoute {
         }
         let Store(kvs) = Store::from_request_parts(parts, app).await?;
         let request = KeyedRequest::new(sent.key.request(&arguments), Some(meaning.as_slice()));
-        Ok(Some(Claim::new(&kvs, &scope(parts), request, is_repeatable)))
+        Ok(Some(Claim::new(&kvs, &scope(parts), request, is_repeatable).fenced(self.is_fenced)))
     }
 
     /// Returns the same bytes for URLs that differ only in their escapes, in the order of their parameters, or in `db=0`.
@@ -175,7 +181,8 @@ impl WriteRoute {
 /// Calls `run` with the body of a request once for its `claim`, and gives its retries the first response.
 pub(super) fn once<F: Future<Output = Response> + Send>(
     route: WriteRoute,
-    claim: Claim,
+    IdWindow(window): IdWindow,
+    claim: Arc<Claim>,
     body: Body,
     run: impl FnOnce(Body) -> F + Send + 'static,
 ) -> impl Future<Output = ApiResult> {
@@ -184,21 +191,32 @@ pub(super) fn once<F: Future<Output = Response> + Send>(
         if let Some(first) = claim.take().await? {
             return replay(route, &claim, first, body).await;
         }
-        let (body, digest) = digest::observe(body, route.takes_json);
-        let (head, body) = run(body).await.into_parts();
+        let body = digest::observe(body, route.takes_json, claim.body.clone());
+        let response = tokio::select! {
+            biased;
+            response = run(body) => response,
+            never = Box::pin(claim.renew(window)) => match never {},
+        };
+        if route.is_fenced && response.status().is_success() {
+            return Ok(response);
+        }
+        let (head, body) = response.into_parts();
         let body = to_bytes(body, usize::MAX).await;
-        let is_unknown = head.extensions.get::<Outcome>() == Some(&Outcome::Unknown);
+        let is_unknown = body.is_err()
+            || head.status == StatusCode::INTERNAL_SERVER_ERROR
+            || head.extensions.get::<Outcome>() == Some(&Outcome::Unknown);
         let end = match (&body, head.status) {
-            (Err(_), _) | (_, StatusCode::INTERNAL_SERVER_ERROR) => End::Unknown,
-            _ if is_unknown => End::Unknown,
+            // If a fenced write was applied, its response has replaced the claim, and stays.
+            _ if is_unknown && !route.is_fenced => End::Unknown,
             (Ok(body), status) if status.is_success() || DEPEND_ON_DATA.contains(&status) => {
-                let (status, body) = (status.as_u16(), Bytes(body.to_vec()));
-                let request_digest = digest.get().map(BodyHashes::digest);
-                End::Done(StoredResponse { status, body, request_digest })
+                End::Done(claim.response(status, Bytes(body.to_vec())))
             }
             _ => End::NotApplied,
         };
-        claim.end(end).await;
+        let has_lost_claim = claim.end(end).await;
+        if has_lost_claim && !head.status.is_success() {
+            return Err(claim::in_progress());
+        }
         let body = body.map_err(|error| ApiError::from_outcome(&error, Outcome::Unknown, false))?;
         Ok(Response::from_parts(head, Body::from(body)))
     })

@@ -28,3 +28,16 @@ async fn a_retried_write_has_its_events_once() {
         ["n:new items", "s:sadd items", "n:new coins", "$:incrby coins"]
     );
 }
+
+#[tokio::test]
+async fn a_retried_upload_has_its_event_once() {
+    let kvs = Kvs::memory();
+    let (at, subscription) =
+        (serve(app(&kvs), None), kvs.key_events().subscribe(&[Topic::Commands]));
+    for _retry in 0..2 {
+        expect(&at, ("put", "/v1/files/saves/a?db=1", "Idempotency-Key: 1\r\n", "x"), 201, "")
+            .await;
+    }
+    let events = subscription.next().now_or_never().unwrap().events;
+    assert_eq!(events.iter().filter(|(_, event)| event == "d:file.put").count(), 1, "{events:?}");
+}

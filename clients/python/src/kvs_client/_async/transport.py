@@ -142,7 +142,7 @@ class AsyncTransport:
         if json is not None:
             content, headers["Content-Type"] = to_json(json), "application/json"
         body = content if isinstance(content, bytes) else AsyncUpload(content)
-        repeatable = method != "POST" or path == "/erase-all"
+        repeatable = method != "POST" or path.startswith(("/erase-all", "/files/"))
         retry = Retry(self._nodes, key, repeatable=repeatable, owner=self._owner(path, name))
         return cast(T, await self._call(retry, method, path, query, headers, body, parse, extra_time))
 
