@@ -47,6 +47,9 @@ internal sealed class Session : IDisposable
 
     public SharedStreams Streams { get; }
 
+    /// <summary>How far the cluster's time is ahead of this machine's, as far as the client knows.</summary>
+    public long ClockOffsetMs { get; set; }
+
     public KeyFields KeyFields { get; } = new();
 
     /// <summary>Is canceled when the client is disposed.</summary>

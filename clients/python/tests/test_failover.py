@@ -10,6 +10,7 @@ import httpx
 import pytest
 
 from kvs_client import AsyncKvs, Board, ConflictError, Kvs, UnavailableError
+from kvs_client._keys import WriteKey
 from kvs_client._retry import Nodes, Retry
 from kvs_client._wire import response_error
 
@@ -98,7 +99,8 @@ def test_a_silent_node_is_skipped(urls: list[str], board: Board) -> None:
 
 
 def test_a_retry_waits_for_the_takeover_of_a_claim(monkeypatch: pytest.MonkeyPatch) -> None:
-    retry, claimed = Retry(Nodes(["a"], retry_for=30), "key", repeatable=True), UnavailableError()
+    nodes = Nodes(["a"], retry_for=30)
+    retry, claimed = Retry(nodes, WriteKey(nodes.clock, "key"), repeatable=True), UnavailableError()
     claimed.status = 409
     monkeypatch.setattr(time, "monotonic", iter([0, 0, 89, 91]).__next__)
     assert retry.failed(claimed) > 0
@@ -106,6 +108,18 @@ def test_a_retry_waits_for_the_takeover_of_a_claim(monkeypatch: pytest.MonkeyPat
     with pytest.raises(UnavailableError):
         retry.failed(claimed)
     monkeypatch.undo()
+
+
+@pytest.mark.parametrize("hours", [-24, 24])
+def test_a_client_with_a_wrong_clock_works(
+    urls: list[str], board: Board, name: str, hours: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    real = time.time_ns
+    monkeypatch.setattr(time, "time_ns", lambda: real() + hours * 3600 * 10**9)
+    with Kvs(urls, password=PASSWORD) as one, Kvs(urls, password=PASSWORD) as other:
+        one.boards().submit_many("add", [{"board": board.name, "member": "ann", "score": 1}])
+        assert one.board(board.name).add("ann", 1)["score"] == [2]
+        assert other.files(name).put("large", bytes(4 << 20)) == 4 << 20
 
 
 def test_a_stream_resumes_after_a_partial_event(kvs: Kvs, name: str, proxy: Proxy) -> None:

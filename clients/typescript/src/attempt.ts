@@ -130,6 +130,8 @@ export class Refusal extends KvsError {
   /** Whether no attempt of a transaction can be applied, because a node gives all of them the same refusal. */
   readonly isFinal: boolean;
   readonly found: unknown;
+  /** The cluster's time, if a node has refused an idempotency key because of its date. */
+  readonly nowMs: number | undefined;
 
   constructor(node: string, status: number, body: Partial<Schemas["ErrorResponse"]>) {
     const { error, changed, retry, step, boards = [] } = body;
@@ -146,6 +148,7 @@ export class Refusal extends KvsError {
       retryable: retry === true || status === 500 || code === "unavailable",
     });
     this.found = body.found;
+    this.nowMs = body.now_ms;
     // A node checks the rights before it looks for an earlier attempt.
     this.isFinal = step !== undefined && status < 500 && status !== 403 && !this.retryable;
     this.isAbsent = status === 404 && isFromNode && !changed && !error.startsWith("no such route");

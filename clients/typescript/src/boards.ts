@@ -1,7 +1,8 @@
 import { batches } from "./batches.js";
 import type { CorrectOptions, Mode } from "./board.js";
-import { decodeName, randomId } from "./encoding.js";
+import { decodeName } from "./encoding.js";
 import { KvsError, messageOf } from "./error.js";
+import type { Options } from "./request.js";
 import type { Transport } from "./transport.js";
 import type { CallOptions, Schemas, WriteOptions } from "./types.js";
 
@@ -19,7 +20,7 @@ export class Boards {
     entries: Schemas["BoardSubmission"][],
     options: WriteOptions & { period?: string | undefined } = {},
   ): Promise<Schemas["BoardOutcomes"]> {
-    return inBatches(entries, options, (entries, isRead, keyed) => {
+    return inBatches(this.#transport, entries, options, (entries, isRead, keyed) => {
       const query = { period: options.period, dry_run: isRead || undefined };
       return this.#transport.call("submit_many", { query, json: { mode, entries }, isRead }, keyed);
     });
@@ -32,7 +33,7 @@ export class Boards {
     options: CorrectOptions,
   ): Promise<Schemas["BoardOutcomes"]> {
     const json = { mode, entries, periods: options.periods, create: options.create ?? false };
-    return inBatches(entries, options, (entries, isRead, keyed) => {
+    return inBatches(this.#transport, entries, options, (entries, isRead, keyed) => {
       const query = { dry_run: isRead || undefined };
       return this.#transport.call("correct_many", { query, json: { ...json, entries }, isRead }, keyed);
     });
@@ -53,14 +54,15 @@ type Outcomes = Promise<Schemas["BoardOutcomes"]>;
 
 /** Sends one batch at a time. All have the same idempotency key, because each board remembers its own keys. */
 async function inBatches(
+  transport: Transport,
   entries: Schemas["BoardSubmission"][],
   options: WriteOptions,
-  send: (batch: Schemas["BoardSubmission"][], isDryRun: boolean, options: WriteOptions) => Outcomes,
+  send: (batch: Schemas["BoardSubmission"][], isDryRun: boolean, options: Options) => Outcomes,
 ): Outcomes {
-  const keyed = { ...options, idempotencyKey: options.idempotencyKey ?? randomId() };
   const parts = batches(entries);
   // A node checks the size limits of one request before it applies that.
   for (const part of parts.slice(1)) await send(part, true, options);
+  const keyed = { ...options, writeKey: transport.writeKey(options) };
   const boards: Schemas["BoardOutcome"][] = [];
   let failure: KvsError | undefined;
   for (const part of parts) {

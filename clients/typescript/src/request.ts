@@ -1,14 +1,19 @@
 // Builds a request from the generated route table. All attempts of a call send the same request.
 
-import { randomId, stringifyJson } from "./encoding.js";
+import { stringifyJson } from "./encoding.js";
 import { invalid, type KvsError, messageOf } from "./error.js";
 import { routes } from "./generated.js";
 import type { Optional, PageOptions, Schemas, WriteOptions } from "./types.js";
+import type { WriteKey } from "./write-key.js";
 
 export type OperationId = keyof typeof routes;
 export type Query<Id extends OperationId> = Optional<Schemas["Operations"][Id]["query"]>;
 export type Reply<Id extends OperationId> = Schemas["Operations"][Id]["response"];
-export type Options = PageOptions & WriteOptions & { onRetry?: ((error: KvsError) => void) | undefined };
+export interface Options extends PageOptions, WriteOptions {
+  onRetry?: ((error: KvsError) => void) | undefined;
+  /** The key of a call that makes several requests. */
+  writeKey?: WriteKey | undefined;
+}
 
 /** The content of a file. A Blob can be sent again after a failure, without being in memory. */
 export type Content = string | Uint8Array | ArrayBuffer | Blob;
@@ -31,8 +36,6 @@ export interface Request {
   query: URLSearchParams;
   headers: Headers;
   body: Blob | null;
-  /** Present in every write, and in no read. */
-  idempotencyKey: string | undefined;
   /** The key whose owner should get the request. */
   key: string | undefined;
 }
@@ -45,7 +48,7 @@ export function buildRequest<Id extends OperationId>(
   options: Options,
   db?: number,
 ): Request {
-  const { method, path: template, isWrite, isCacheable } = routes[id];
+  const { method, path: template, isCacheable } = routes[id];
   const names = [...(args.path ?? [])];
   const path = template.replace(/\{(\w+)\}/g, (_, role: string) => encodeURIComponent(pathName(role, names.shift())));
 
@@ -55,8 +58,7 @@ export function buildRequest<Id extends OperationId>(
   const max_age = isCacheable && options.maxAgeMs ? `${options.maxAgeMs}ms` : undefined;
   const query = searchParams({ ...args.query, db, max_age });
 
-  const idempotencyKey = isWrite && !args.isRead ? (options.idempotencyKey ?? randomId()) : undefined;
-  const headers = new Headers(idempotencyKey === undefined ? {} : { "idempotency-key": keyHeader(idempotencyKey) });
+  const headers = new Headers();
   try {
     for (const [name, value] of Object.entries(args.headers ?? {})) if (value !== undefined) headers.set(name, value);
   } catch (error) {
@@ -64,7 +66,7 @@ export function buildRequest<Id extends OperationId>(
   }
   // Every node has a cache, which takes load off the owner.
   const key = KEYED_PATH.test(template) && !max_age ? String(args.path?.[0]) : args.key;
-  return { method, path, query, headers, body: body(args), idempotencyKey, key };
+  return { method, path, query, headers, body: body(args), key };
 }
 
 /** Encodes a query. An array repeats its parameter. */
@@ -77,7 +79,7 @@ export function searchParams(parameters: object): URLSearchParams {
 }
 
 /** Escapes an idempotency key, because a header can't hold every character. The quotes preserve spaces at its ends. */
-function keyHeader(key: string): string {
+export function keyHeader(key: string): string {
   const escaped = key.replace(/%|[^ -~\p{Surrogate}]/gu, encodeURIComponent);
   // Escaping `%` must not make a valid key too long.
   const text = [escaped, key].find((it) => /^[ -~]{1,255}$/.test(it));

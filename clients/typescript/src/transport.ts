@@ -4,9 +4,10 @@ import { Attempt, Redirect, Refusal } from "./attempt.js";
 import { Credentials } from "./credentials.js";
 import { classOf, invalid, KvsError } from "./error.js";
 import { routes } from "./generated.js";
-import { type Arguments, buildRequest, type OperationId, type Options, type Reply, type Request } from "./request.js";
+import { type Arguments, buildRequest, keyHeader, type OperationId, type Options, type Reply, type Request } from "./request.js";
 import { Routing } from "./routing.js";
 import type { KvsOptions } from "./types.js";
+import { type Clock, WriteKey } from "./write-key.js";
 
 const TIMEOUT_MS = 30_000;
 const ATTEMPT_TIMEOUT_MS = 5_000;
@@ -21,6 +22,7 @@ export class Transport {
   readonly #options: KvsOptions;
   readonly #nodes: string[];
   readonly #routing: Routing | undefined;
+  readonly #clock: Clock = { offsetMs: 0 };
   #current: number;
 
   constructor(options: KvsOptions) {
@@ -39,6 +41,11 @@ export class Transport {
   /** How long a call may take by default. */
   get timeoutMs(): number {
     return this.#options.timeoutMs ?? TIMEOUT_MS;
+  }
+
+  /** Returns the idempotency key of a call. */
+  writeKey({ writeKey, idempotencyKey }: Options): WriteKey {
+    return writeKey ?? new WriteKey(this.#clock, idempotencyKey);
   }
 
   /** Runs an operation, and returns its JSON response. */
@@ -74,6 +81,7 @@ export class Transport {
     const { signal, timeoutMs = this.#options.timeoutMs } = options;
     checkTimeout(timeoutMs);
     const request = buildRequest(id, args, options, this.#options.db);
+    const key = routes[id].isWrite && !args.isRead ? this.writeKey(options) : undefined;
     const uploadMs = (request.body?.size ?? 0) * UPLOAD_MS_PER_BYTE;
     const attemptMs = (this.#options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS) + uploadMs;
     const start = performance.now();
@@ -88,6 +96,7 @@ export class Transport {
     let owner = request.key ? this.#routing?.owner(request.key, this.#options.db, this.#node) : undefined;
 
     for (let failures = 1; !signal?.aborted; failures++) {
+      if (key) request.headers.set("idempotency-key", keyHeader(key.text));
       const node = owner ?? this.#node;
       owner = undefined;
       const attempt = new Attempt(node, () => Math.min(attemptMs * 2 ** rounds(timeouts), leftMs()), signal);
@@ -95,11 +104,14 @@ export class Transport {
       try {
         const response = await this.#fetch(attempt, request);
         isAccepted = true;
+        if (key) key.isReplaceable = false;
         return await read(attempt, response);
       } catch (error) {
         attempt.close();
         if (!(error instanceof KvsError)) throw error;
+        if (error instanceof Refusal && error.nowMs !== undefined && key?.correct(error.nowMs)) continue;
         mayHaveChanged ||= error.outcome === "unknown" || isAccepted;
+        if (key && mayHaveChanged) key.isReplaceable = false;
         if (error instanceof Refusal && error.isFinal) mayHaveChanged = false;
         if (signal?.aborted) break;
         if (error.status === 401 && !hasRenewed && this.credentials.renew()) {
@@ -108,13 +120,13 @@ export class Transport {
         }
         if (error instanceof Redirect) redirecting.add(node);
         if (!error.retryable || this.#nodes.every((it) => redirecting.has(it)))
-          throw finalError(error, request, mayHaveChanged);
+          throw finalError(error, request, key, mayHaveChanged);
         if (error.status === 409) claimMs = CLAIM_MS;
         if (attempt.hasTimedOut) timeouts++;
         this.avoid(node);
         const pauseMs = failures % this.#nodes.length === 0 ? backoffMs(rounds(failures)) : 0;
         // A last attempt without time would only turn a known outcome into an unknown one.
-        if (leftMs() < pauseMs + 50) throw finalError(error, request, mayHaveChanged);
+        if (leftMs() < pauseMs + 50) throw finalError(error, request, key, mayHaveChanged);
         options.onRetry?.(error);
         await pause(pauseMs, signal);
       }
@@ -122,6 +134,7 @@ export class Transport {
     throw finalError(
       new KvsError("aborted", "the call was aborted", { cause: signal?.reason }),
       request,
+      key,
       mayHaveChanged,
     );
   }
@@ -166,7 +179,8 @@ function ignoreAbsent(error: unknown): undefined {
 const UNCHANGED = /[;:,.] nothing (?:changed|was changed|was done)(?=$|[;:.])/gi;
 
 /** Returns the error of a whole call, whose last attempt failed with `cause`. */
-function finalError(cause: KvsError, { idempotencyKey, query }: Request, mayHaveChanged: boolean): KvsError {
+function finalError(cause: KvsError, { query }: Request, key: WriteKey | undefined, mayHaveChanged: boolean): KvsError {
+  const idempotencyKey = key?.text;
   const { code, retryable, status } = cause;
   const outcome = mayHaveChanged && idempotencyKey !== undefined ? "unknown" : "not_applied";
   let message = retryable || outcome === "unknown" ? cause.message.replace(UNCHANGED, "") : cause.message;

@@ -135,3 +135,16 @@ test("a call on many boards is split, and counts once if it is repeated after a 
   const large = entries.slice(2, 802).map((it) => ({ ...it, data }));
   same((await fails(direct.correctMany("add", large, { periods: ["all"] }), "conflict")).boards.length, 800);
 });
+
+test("a client with a wrong clock works", async (t) => {
+  const [board, now] = [await declared("clock/board"), Date.now];
+  for (const hours of [-24, 24]) {
+    const clock = t.mock.method(Date, "now", () => now() + hours * 3_600_000);
+    await client()
+      .boards()
+      .submitMany("add", [{ board: board.name, member: "ann", score: 1 }]);
+    await client().board(board.name).add("ann", 1);
+    clock.mock.restore();
+  }
+  same((await board.get("ann"))?.score, [4]);
+});

@@ -26,6 +26,11 @@ impl ServerClock {
         *self.set.lock()
     }
 
+    /// Returns whether the clock was ever synchronized.
+    pub(crate) fn is_set(&self) -> bool {
+        self.last().is_some()
+    }
+
     /// Returns whether the clock was synchronized recently.
     pub(crate) fn is_fresh(&self) -> bool {
         let passed = |(sent_at, _)| self.own.since_boot().saturating_sub(sent_at);

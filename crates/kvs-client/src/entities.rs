@@ -76,7 +76,13 @@ impl Entities for RemoteEntities {
         commands: &[(Arc<[u8]>, Command)],
         options: &CallOptions,
     ) -> Vec<Option<Answer>> {
-        let new_key = || IdempotencyKey::new(CommandId::new(self.servers.env()).to_string()).ok();
+        if commands.first().is_some_and(|(_, command)| !command.is_query()) {
+            self.servers.learn_time().await;
+        }
+        let new_key = || {
+            let id = CommandId::new(self.servers.env());
+            Some(IdempotencyKey::timed(id.made_ms(), u128::from_be_bytes(*id.as_bytes())))
+        };
         let keyed: Option<Vec<_>> = commands
             .iter()
             .map(|(name, it)| Some((name.clone(), it.for_batch(new_key)?)))

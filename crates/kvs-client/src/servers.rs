@@ -254,6 +254,13 @@ impl Servers {
         self.ping_any(RetryPolicy::ReadOnly).await
     }
 
+    /// Sets the clock from a server's, unless one has been reached before. If none replies, the next request reports that.
+    pub(crate) async fn learn_time(&self) {
+        if !self.clock.is_set() {
+            self.ready().await.ok();
+        }
+    }
+
     async fn ping_any(&self, policy: RetryPolicy) -> Result<(), ClientError> {
         let mut link = self.link();
         let mut failed = ClientError::Nowhere;

@@ -1,5 +1,6 @@
 //! The keys that callers choose to make a write idempotent.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,11 +11,16 @@ use crate::codec::Bytes;
 use crate::error::Result;
 use crate::limits::{LimitError, at_most};
 
+/// The start of a [timed](IdempotencyKey::timed) key.
+const TIMED_PREFIX: &str = "kvs-";
+/// How far the clock that dates a timed key may be from the store's.
+const SKEW_MS_MAX: u64 = 60_000;
+
 /// A caller's name for one write. The write is applied once, however often it is sent with this key.
 ///
 /// A retry with the same arguments returns the first reply. A write with other arguments fails with
 /// [`CommandReused`](crate::DbaError::CommandReused). Each entity has its own keys, and remembers each one for at least its
-/// [window](Self::with_window). After that, the key counts as new.
+/// [window](Self::with_window). After that, the key counts as new, unless it is [timed](Self::timed).
 ///
 /// Unlike a [`CommandId`](crate::CommandId), a key can be derived from the application's data, such as a match number. It
 /// then also covers a retry after the application has restarted.
@@ -54,6 +60,24 @@ impl IdempotencyKey {
         Self::checked(Bytes(text.into()), Self::WINDOW_DEFAULT)
     }
 
+    /// Creates a key that carries its creation time, which must be within a minute of the store's. Once its window has passed, a
+    /// write with it is refused instead of counting as new. Its text is `kvs-`, the time, `-`, and 32 hex digits.
+    ///
+    /// ```
+    /// let key = kvs_core::IdempotencyKey::timed(1_800_000_000_000, 0x5eed);
+    /// let lifetime = key.lifetime_ms().unwrap();
+    /// assert!(lifetime.contains(&1_800_003_600_000) && !lifetime.contains(&1_800_007_200_000));
+    /// ```
+    pub fn timed(now_ms: u64, random: u128) -> Self {
+        let text = Bytes(format!("{TIMED_PREFIX}{now_ms}-{random:032x}").into());
+        Self(Arc::new(KeyParts { text, window_ms: Self::WINDOW_DEFAULT.as_secs() * 1_000 }))
+    }
+
+    /// Returns the Unix times at which a write with a [timed](Self::timed) key may be applied, or `None` for any other key.
+    pub fn lifetime_ms(&self) -> Option<RangeInclusive<u64>> {
+        self.0.lifetime_ms()
+    }
+
     /// Sets how long the key is remembered at least, counted from the first time that the write is applied.
     ///
     /// # Errors
@@ -76,6 +100,23 @@ impl IdempotencyKey {
 }
 
 impl KeyParts {
+    pub(crate) fn lifetime_ms(&self) -> Option<RangeInclusive<u64>> {
+        // A server puts the user's name and a space before the key.
+        let word = self.text.0.rsplit(|byte| *byte == b' ').next()?;
+        let rest = str::from_utf8(word.strip_prefix(TIMED_PREFIX.as_bytes())?).ok()?;
+        let is_random = |it: &str| it.len() == 32 && it.bytes().all(|it| it.is_ascii_hexdigit());
+        let (time, _) = rest.split_once('-').filter(|(_, random)| is_random(random))?;
+        let made_ms: u64 = time.parse().ok()?;
+        let last_ms = made_ms.saturating_add(self.window_ms).saturating_add(SKEW_MS_MAX);
+        Some(made_ms.saturating_sub(SKEW_MS_MAX)..=last_ms)
+    }
+
+    /// Returns when a reply that is stored at `now_ms` expires. That of a timed key outlasts its lifetime on every node's clock.
+    pub(crate) fn expiry_ms(&self, now_ms: u64) -> u64 {
+        let outlasting = self.lifetime_ms().map_or(0, |it| it.end().saturating_add(SKEW_MS_MAX));
+        now_ms.saturating_add(self.window_ms).max(outlasting)
+    }
+
     pub(crate) fn check(&self) -> Result<(), LimitError> {
         if self.text.0.is_empty() {
             let what = "length in bytes of an empty idempotency key";

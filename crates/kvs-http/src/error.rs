@@ -32,6 +32,7 @@ pub(super) enum ErrorCode {
     Incomplete,
     Internal,
     Invalid,
+    KeyExpired,
     KeyReused,
     NoSpace,
     NotAnInteger,
@@ -109,6 +110,7 @@ pub(super) struct ApiError {
     step: Option<usize>,
     found: Option<Box<RawValue>>,
     boards: Option<Box<RawValue>>,
+    now_ms: Option<u64>,
 }
 
 impl ApiError {
@@ -121,6 +123,7 @@ impl ApiError {
             step: None,
             found: None,
             boards: None,
+            now_ms: None,
         }
     }
 
@@ -187,14 +190,14 @@ impl ApiError {
     }
 
     pub(super) fn into_body(self) -> ErrorResponse {
-        let Self { status, error, details, code, step, found, boards } = self;
+        let Self { status, error, details, code, step, found, boards, now_ms } = self;
         let (outcome, retry) = details.unzip();
         let changed = outcome.map(|outcome| match outcome {
             Outcome::NotApplied => Changed::No,
             Outcome::Unknown => Changed::Unknown,
         });
         let code = code.unwrap_or_else(|| ErrorCode::of_status(status, retry == Some(true)));
-        ErrorResponse { changed, error, code, retry, step, found, boards }
+        ErrorResponse { changed, error, code, retry, step, found, boards, now_ms }
     }
 
     pub(super) fn message(&self) -> &str {
@@ -242,6 +245,15 @@ impl ApiError {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "the node is starting: see /readyz")
     }
 
+    /// Creates the response to a request whose timed idempotency key isn't valid at `now_ms`.
+    pub(super) fn key_expired(now_ms: u64) -> Self {
+        let problem = "the Idempotency-Key has expired, or is dated in the future, so this attempt was refused; check the data \
+                       if there were earlier ones, and use a new key";
+        let error = Self::from_outcome(&problem, Outcome::Unknown, false);
+        let error = error.with_status(StatusCode::UNPROCESSABLE_ENTITY);
+        Self { now_ms: Some(now_ms), ..error.with_code(ErrorCode::KeyExpired) }
+    }
+
     /// Creates a 404 response.
     pub(super) fn not_found(what: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, what)
@@ -273,6 +285,10 @@ pub(super) struct ErrorResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<BoardOutcome>>, nullable = false)]
     boards: Option<Box<RawValue>>,
+    /// With `key_expired`, the cluster's time in Unix milliseconds, by which a client dates its next keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    now_ms: Option<u64>,
 }
 
 /// Whether a failed request may have changed anything.

@@ -9,6 +9,7 @@
 //! | refuse what the route would ignore | [`validate`] | routes |
 //! | check the user's rights, and sample the key | [`rights`], [`request_metrics`] | routes |
 //! | refuse a write on a standby | [`standby`](super::standby) | writes |
+//! | refuse an expired idempotency key | [`idempotency`] | writes |
 //! | claim the idempotency key | [`idempotency`] | writes of several steps |
 //! | reserve memory | [`memory_budget`](super::memory_budget) | routes other than transfers |
 //! | answer from the cache, or share a response | [`max_age`] | reads of one entity |
@@ -60,6 +61,7 @@ pub(super) struct Steps {
     accepts: Accepts,
     guard: rights::Guard,
     on_standby: OnStandby,
+    is_write: bool,
     write: Option<WriteRoute>,
     is_transfer: bool,
     response_bound: ResponseBound,
@@ -73,6 +75,7 @@ impl Steps {
             accepts: route.accepts.clone(),
             guard: rights::Guard::of(route),
             on_standby: OnStandby::of(route),
+            is_write: route.is_write(),
             write: WriteRoute::of(route),
             is_transfer: route.operation.is_transfer,
             response_bound: route.response_bound,
@@ -143,6 +146,11 @@ impl Endpoint {
         rights::check(steps.guard, &mut head)?;
         request_metrics::sample_key(&self.app.diagnostics, steps.guard, &mut head);
         steps.on_standby.check(&self.app, &mut head)?;
+        if steps.is_write
+            && let Some(now_ms) = idempotency::time_outside_lifetime(&self.app, &head)
+        {
+            return Err(Box::pin(idempotency::refuse_expired(now_ms, body)).await);
+        }
         if let Some(write) = steps.write
             && let Some(claim) = write.claim(&self.app, &mut head).await?
         {

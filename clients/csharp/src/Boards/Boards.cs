@@ -69,13 +69,13 @@ public sealed class Boards
         IEnumerable<BoardSubmission> entries, Func<List<BoardSubmission>, bool?, Request<BoardOutcomes>> request,
         string? idempotencyKey, CancellationToken cancellationToken)
     {
-        idempotencyKey ??= EncodedRequest.NewKey();
         var batches = Batches(entries);
         // A node checks the size limits of one request before it applies that.
         foreach (var batch in batches.Skip(1))
         {
             await _transport.CallAsync(request(batch, true) with { IsWrite = false }, cancellationToken).ConfigureAwait(false);
         }
+        var key = new WriteKey(_transport.Session, idempotencyKey);
         List<BoardOutcome> boards = [];
         KvsException? failure = null;
         bool MayHaveApplied() => boards.Exists(it => it.Status is BoardStatus.Applied or BoardStatus.Unknown);
@@ -83,7 +83,7 @@ public sealed class Boards
         {
             try
             {
-                var keyed = request(batch, null) with { IdempotencyKey = idempotencyKey };
+                var keyed = request(batch, null) with { SharedKey = key };
                 boards.AddRange((await _transport.CallAsync(keyed, cancellationToken).ConfigureAwait(false)).Boards);
             }
             catch (KvsException error)
@@ -98,7 +98,7 @@ public sealed class Boards
             }
             catch (Exception error) when (error is OperationCanceledException or ObjectDisposedException && MayHaveApplied())
             {
-                throw new WriteCanceledException(idempotencyKey, cancellationToken);
+                throw new WriteCanceledException(key.Text, cancellationToken);
             }
         }
         if (failure is null)

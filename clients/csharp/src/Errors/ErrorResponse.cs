@@ -49,6 +49,7 @@ internal static class ErrorResponse
         error.StatusCode = (HttpStatusCode)status;
         error.Code = code;
         error.Step = Field("step") is { ValueKind: JsonValueKind.Number } step && step.TryGetInt32(out var index) ? index : null;
+        error.ClusterTimeMs = Field("now_ms") is { ValueKind: JsonValueKind.Number } now && now.TryGetInt64(out var ms) ? ms : null;
         error.Boards = Field("boards") is { ValueKind: JsonValueKind.Array } boards ? WireJson.Decode<List<BoardOutcome>>(boards) : [];
         return error;
     }

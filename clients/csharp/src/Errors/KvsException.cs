@@ -50,6 +50,9 @@ public partial class KvsException : Exception
 
     internal string Problem { get; set; }
 
+    /// <summary>The cluster's time, if a node has refused an idempotency key because of its date.</summary>
+    internal long? ClusterTimeMs { get; set; }
+
     /// <summary>Matches how a node states the outcome of one attempt, which may not be that of the call.</summary>
     [GeneratedRegex("[;:,.] [Nn]othing (?:changed|was changed|was done)(?=$|[;:.])")]
     private static partial Regex Unchanged();

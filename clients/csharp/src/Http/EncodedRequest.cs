@@ -2,12 +2,14 @@ using System.Globalization;
 
 namespace Kvs.Client;
 
-/// <summary>A checked and encoded request. All attempts of a call send the same one.</summary>
+/// <summary>A checked and encoded request. All attempts of a call send the same one, unless its key is replaced.</summary>
 internal sealed class EncodedRequest
 {
     private const int KeyBytesMax = 255;
 
-    public EncodedRequest(Request request, int database, TimeSpan maxAge)
+    private readonly List<(string Name, string Value)> _headers;
+
+    public EncodedRequest(Request request, int database, TimeSpan maxAge, WriteKey? key = null)
     {
         var isCached = request.IsCacheable && maxAge.TotalMilliseconds >= 1;
         var path = string.Format(CultureInfo.InvariantCulture, request.Path, [.. request.Names.Select(Segment)]);
@@ -21,12 +23,8 @@ internal sealed class EncodedRequest
         Target = query.Length == 0 ? path : $"{path}?{query}";
         // Every node has a cache, which takes load off the owner.
         OwnerKey = isCached ? null : request.OwnerKey;
-        IdempotencyKey = request.IsWrite ? request.IdempotencyKey ?? NewKey() : null;
-        Headers = [.. request.Headers.Where(it => it.Value is not null).Select(it => (it.Name, HeaderValue(it.Name, it.Value!)))];
-        if (IdempotencyKey is not null)
-        {
-            Headers.Add(("Idempotency-Key", KeyHeader(IdempotencyKey)));
-        }
+        Key = key;
+        _headers = [.. request.Headers.Where(it => it.Value is not null).Select(it => (it.Name, HeaderValue(it.Name, it.Value!)))];
         // Every write has a body, because `Attempt` learns from the body whether the request was sent.
         Body = request.Json is { } json
             ? Body.Json(WireJson.Encode(json))
@@ -38,16 +36,15 @@ internal sealed class EncodedRequest
     /// <summary>The path and the query.</summary>
     public string Target { get; }
 
-    public List<(string Name, string Value)> Headers { get; }
+    public IEnumerable<(string Name, string Value)> Headers =>
+        Key is null ? _headers : _headers.Append(("Idempotency-Key", KeyHeader(Key.Text)));
 
     public Body? Body { get; }
 
     /// <summary>Present in every write, and in no read.</summary>
-    public string? IdempotencyKey { get; }
+    public WriteKey? Key { get; }
 
     public string? OwnerKey { get; }
-
-    public static string NewKey() => Guid.NewGuid().ToString("N");
 
     /// <summary>Refuses text that would end its header line.</summary>
     public static string HeaderValue(string role, string value) =>

@@ -17,8 +17,11 @@ internal record Request(HttpMethod Method, string Path, params object[] Names)
 
     public bool IsWrite { get; init; }
 
-    /// <summary>The caller's key. A write without one gets a random key.</summary>
+    /// <summary>The caller's key. A write without one gets a generated key.</summary>
     public string? IdempotencyKey { get; init; }
+
+    /// <summary>The key of a call that makes several requests.</summary>
+    public WriteKey? SharedKey { get; init; }
 
     /// <summary>Whether the operation takes a maximum age.</summary>
     public bool IsCacheable { get; init; }

@@ -41,9 +41,13 @@ internal sealed class Retry(Session session, EncodedRequest request, TimeSpan? t
     {
         // A response that can't be decoded belongs to a write that was applied.
         var mayHaveApplied = MayHaveApplied || (wasAccepted && error is not UnavailableException) || error.Outcome == Outcome.Unknown;
-        MayHaveApplied = mayHaveApplied && request.IdempotencyKey is not null && !ErrorResponse.CoversAllAttempts(error);
+        MayHaveApplied = mayHaveApplied && request.Key is not null && !ErrorResponse.CoversAllAttempts(error);
         error.Outcome = MayHaveApplied ? Outcome.Unknown : Outcome.NotApplied;
-        error.IdempotencyKey = request.IdempotencyKey;
+        error.IdempotencyKey = request.Key?.Text;
+        if (MayHaveApplied)
+        {
+            request.Key!.IsReplaceable = false;
+        }
     }
 
     /// <summary>Leaves the failed node, and returns the pause before the next attempt. Returns null to give up.</summary>

@@ -53,7 +53,8 @@ internal sealed record Transport(Session Session, TimeSpan? Timeout, TimeSpan Ma
         Request request, Func<Attempt, Task<T>> read, CancellationToken cancellationToken, Action<KvsException>? onRetry = null)
     {
         var database = Session.Options.Database;
-        var encoded = new EncodedRequest(request, database, MaxAge);
+        var writeKey = request.IsWrite ? request.SharedKey ?? new WriteKey(Session, request.IdempotencyKey) : null;
+        var encoded = new EncodedRequest(request, database, MaxAge, writeKey);
         var retry = new Retry(Session, encoded, Timeout);
         var owner = encoded.OwnerKey is { } key ? Session.Router?.Owner(key, database, Session.Nodes.Current) : null;
         bool IsCanceled() => cancellationToken.IsCancellationRequested || Session.Disposed.IsCancellationRequested;
@@ -66,11 +67,19 @@ internal sealed record Transport(Session Session, TimeSpan? Timeout, TimeSpan Ma
             {
                 await attempt.SendAsync(encoded).ConfigureAwait(false);
                 wasAccepted = true;
+                if (writeKey is not null)
+                {
+                    writeKey.IsReplaceable = false;
+                }
                 return await read(attempt).ConfigureAwait(false);
             }
             catch (KvsException error)
             {
                 attempt.Dispose();
+                if (error.ClusterTimeMs is { } nowMs && writeKey?.Correct(nowMs) == true)
+                {
+                    continue;
+                }
                 retry.Record(error, wasAccepted);
                 if (IsCanceled())
                 {
@@ -86,7 +95,7 @@ internal sealed record Transport(Session Session, TimeSpan? Timeout, TimeSpan Ma
         }
         if (retry.MayHaveApplied)
         {
-            throw new WriteCanceledException(encoded.IdempotencyKey, cancellationToken);
+            throw new WriteCanceledException(writeKey?.Text, cancellationToken);
         }
         cancellationToken.ThrowIfCancellationRequested();
         throw new ObjectDisposedException(nameof(KvsClient));

@@ -2,12 +2,13 @@
 
 import random
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import httpx
 
+from ._keys import Clock, WriteKey
 from ._routing import Routing
-from ._wire import NoRouteError, network_error
+from ._wire import KeyExpiredError, NoRouteError, network_error
 from .errors import ConflictError, InvalidError, KvsError, NotFoundError
 
 PAUSE_MIN = 0.02
@@ -24,15 +25,16 @@ class Nodes:
     retry_for: float
     preferred: int = 0
     routing: Routing | None = None
+    clock: Clock = field(default_factory=Clock)
 
 
 class Retry:
     """The attempts of one call. Only a write has a `key`."""
 
     def __init__(
-        self, nodes: Nodes, key: str | None = None, *, repeatable: bool = False, owner: int | None = None
+        self, nodes: Nodes, key: WriteKey | None = None, *, repeatable: bool = False, owner: int | None = None
     ) -> None:
-        self._nodes, self._key, self._repeatable = nodes, key, repeatable
+        self._nodes, self.key, self._repeatable = nodes, key, repeatable
         self._index = nodes.preferred if owner is None else owner
         self._is_routed = self._index != nodes.preferred
         self._failures = 0
@@ -51,12 +53,14 @@ class Retry:
     def failed(self, cause: KvsError | httpx.RequestError) -> float:
         """Moves to the next node and returns the seconds to wait, or raises the call's final error."""
         error = cause if isinstance(cause, KvsError) else network_error(self.node, cause)
-        if self._key and error.outcome == "unknown":
-            self._maybe_applied = True
+        if self.key and isinstance(error, KeyExpiredError) and self.key.correct(error.now_ms):
+            return 0
+        if self.key and error.outcome == "unknown":
+            self._maybe_applied, self.key.is_replaceable = True, False
         elif _covers_all_attempts(error):
             self._maybe_applied = False
         error.outcome = "unknown" if self._maybe_applied else "not_applied"
-        error.idempotency_key = self._key
+        error.idempotency_key = self.key.text if self.key else None
         if not error.retryable:
             raise error
 

@@ -30,10 +30,6 @@ ERRORS: dict[int, type[KvsError]] = {
     **dict.fromkeys([409, 412, 422], ConflictError),
     **dict.fromkeys([408, 429, 502, 503, 504], UnavailableError),
 }
-ERRORS_BY_CODE: dict[str, type[KvsError]] = {
-    "condition_failed": ConditionFailedError,
-    "not_unique": NotUniqueError,
-}
 
 
 class NoItemError(NotFoundError):
@@ -42,6 +38,20 @@ class NoItemError(NotFoundError):
 
 class NoRouteError(NotFoundError):
     """The node lacks the route, so it can't know whether another node has applied the call."""
+
+
+class KeyExpiredError(ConflictError):
+    """A generated idempotency key has expired, or the client's clock is wrong."""
+
+    now_ms: int = 0
+    """The cluster's time."""
+
+
+ERRORS_BY_CODE: dict[str, type[KvsError]] = {
+    "condition_failed": ConditionFailedError,
+    "key_expired": KeyExpiredError,
+    "not_unique": NotUniqueError,
+}
 
 
 def node_url(node: str) -> str:
@@ -153,6 +163,8 @@ def response_error(response: httpx.Response) -> KvsError:
         kind = NoRouteError if message.startswith("no such route") else NoItemError
     error = ERRORS_BY_CODE.get(str(body.get("code")), kind)(message)
     error.status, error.code, error.step = status, body.get("code"), body.get("step")
+    if isinstance(error, KeyExpiredError):
+        error.now_ms = body.get("now_ms", 0)
     error.boards = body.get("boards", ())
     if isinstance(error, ConditionFailedError):
         error.found = body.get("found")

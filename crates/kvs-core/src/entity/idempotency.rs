@@ -2,7 +2,8 @@
 //!
 //! A [`CommandId`](super::CommandId) contains its creation time, so an entity can evict [results](super::history) early and
 //! still refuse a late retry. An [`IdempotencyKey`] is any text, and a forgotten one looks like a new one. So its reply is kept
-//! for a whole window of time, however many others follow, and only the garbage collector deletes it.
+//! for a whole window of time, however many others follow, and only the garbage collector deletes it. A
+//! [timed](IdempotencyKey::timed) key gets no first reply outside its lifetime, so its write can't commit again once it is forgotten.
 //!
 //! The rows are written in the same batch as the command's own. They sort at the end of the command results, and share their
 //! treatment: they outlast the entity's deletion, and stay with the name after a copy or a rename.
@@ -35,7 +36,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Rows, history};
 use crate::batch::Batch;
-use crate::error::{DbaError, Result};
+use crate::error::{DbaError, Outcome, Result};
 use crate::limits::{BATCH_BYTES_MAX, at_most};
 use crate::scan::Scan;
 
@@ -153,7 +154,10 @@ async fn replace(
     if let Some(expiry) = earlier.filter(|it| *it != expiry(request, now_ms)) {
         batch = batch.delete(expiry_key(expiry, &hash(request)));
     }
-    batch.extend(writes(request, reply, now_ms)?);
+    batch.extend(match earlier {
+        Some(_) => reply_rows(request, reply, now_ms)?,
+        None => writes(request, reply, now_ms)?,
+    });
     rows.write(batch).await
 }
 
@@ -161,8 +165,23 @@ async fn replace(
 /// command's own writes may.
 ///
 /// # Errors
-/// [`Limit`](DbaError::Limit) for a reply of more than [`REPLY_BYTES_MAX`] bytes.
+/// [`Limit`](DbaError::Limit) for a reply of more than [`REPLY_BYTES_MAX`] bytes, and [`Ring`](DbaError::Ring) with an
+/// unknown outcome for a timed key outside its lifetime.
 pub fn writes(request: &IdempotentRequest, reply: &[u8], now_ms: u64) -> Result<Batch> {
+    if request.key.lifetime_ms().is_some_and(|it| !it.contains(&now_ms)) {
+        return Err(DbaError::Ring {
+            operation: "write",
+            reason: "its idempotency key has expired, or is dated in the future, so this attempt was refused; check the data, \
+                     and use a new key"
+                .to_owned(),
+            outcome: Outcome::Unknown,
+            is_retryable: false,
+        });
+    }
+    reply_rows(request, reply, now_ms)
+}
+
+fn reply_rows(request: &IdempotentRequest, reply: &[u8], now_ms: u64) -> Result<Batch> {
     at_most("length in bytes of a reply with an idempotency key", reply.len(), REPLY_BYTES_MAX)?;
     let (hash, expiry) = (hash(request), expiry(request, now_ms));
     let value = [&[VERSION][..], &expiry, &request.digest.to_be_bytes(), reply].concat();
@@ -235,7 +254,7 @@ fn reused(rows: &Rows, request: &IdempotentRequest) -> DbaError {
 
 /// Returns the encoded expiry time of a reply that is stored now.
 fn expiry(request: &IdempotentRequest, now_ms: u64) -> [u8; 8] {
-    now_ms.saturating_add(request.key.window_ms).to_be_bytes()
+    request.key.expiry_ms(now_ms).to_be_bytes()
 }
 
 fn hash(request: &IdempotentRequest) -> [u8; 16] {
@@ -306,6 +325,25 @@ mod tests {
         assert_eq!(find(&rows, &request("0")).await.unwrap(), None);
         assert_eq!(find(&rows, &request("new")).await.unwrap().unwrap(), b"new");
         assert_eq!(rows.scan(&Scan::all()).await.unwrap().len(), 2);
+    }
+
+    #[tokio::test]
+    async fn a_timed_key_is_remembered_for_as_long_as_it_is_accepted() {
+        let key = IdempotencyKey::timed(HOUR_MS, 7);
+        let (first_ms, last_ms) = key.lifetime_ms().unwrap().into_inner();
+        let mut of_user = key.request(b"");
+        of_user.map_text(|text| [b"ann ", text].concat());
+        for request in [key.request(b""), of_user] {
+            let rows = rows();
+            store(&rows, &request, b"early", first_ms - 1).await.unwrap_err();
+            store(&rows, &request, b"ok", first_ms).await.unwrap();
+            assert!(!has_expired(&rows, last_ms + 1).await.unwrap());
+
+            reclaim(&rows, 3 * HOUR_MS).await.unwrap();
+            let error = store(&rows, &request, b"late", last_ms + 1).await.unwrap_err();
+            assert_eq!((error.outcome(), error.is_retryable()), (Outcome::Unknown, false));
+        }
+        assert_eq!(IdempotencyKey::new("kvs-7-order").unwrap().lifetime_ms(), None);
     }
 
     #[tokio::test]

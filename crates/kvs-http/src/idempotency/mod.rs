@@ -83,6 +83,21 @@ fn key_text(parts: &Parts) -> ApiResult<Option<&[u8]>> {
     Ok(Some(unquoted(value)))
 }
 
+/// Returns the cluster's time if the request has a [timed](IdempotencyKey::timed) key that isn't valid then.
+///
+/// The entity would refuse such a key too. This earlier check tells the client that no part of the request has run.
+pub(super) fn time_outside_lifetime(app: &App, parts: &Parts) -> Option<u64> {
+    let lifetime = app.id_window.key(key_text(parts).ok()??).ok()?.lifetime_ms()?;
+    Some(app.node.kvs()?.command_id().made_ms()).filter(|now_ms| !lifetime.contains(now_ms))
+}
+
+/// Refuses a request whose key isn't valid at `now_ms`.
+pub(super) async fn refuse_expired(now_ms: u64, body: Body) -> ApiError {
+    // A client that is still sending would see a broken connection, and never learn the time.
+    digest::read(body, false).await.ok();
+    ApiError::key_expired(now_ms)
+}
+
 /// The IETF draft puts a key in quotes, and most clients don't.
 fn unquoted(value: &HeaderValue) -> &[u8] {
     match value.as_bytes() {

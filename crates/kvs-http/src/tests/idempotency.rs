@@ -198,3 +198,26 @@ async fn a_retry_of_several_steps_may_spell_its_json_differently() {
         expect(&at, ("put", url, &key("a"), body), status, "").await;
     }
 }
+
+#[tokio::test]
+async fn a_timed_key_is_refused_outside_its_lifetime() {
+    const HOUR_MS: u64 = 3_600_000;
+    let (_directory, kvs) = cluster().await;
+    let (at, now_ms) = (serve(app(&kvs), None), kvs.command_id().made_ms());
+    for (made_ms, status, expected) in [
+        (now_ms - 2 * HOUR_MS, 422, r#""code":"key_expired""#),
+        (now_ms + HOUR_MS, 422, r#""now_ms":"#),
+        (now_ms - HOUR_MS / 2, 201, ""),
+    ] {
+        let header = key(&format!("kvs-{made_ms}-{:032x}", 7));
+        for (method, url) in [("post", "/v1/feeds/orders"), ("put", "/v1/files/logs/a")] {
+            expect(&at, (method, url, &header, "two"), status, expected).await;
+        }
+    }
+    // The entity refuses it too, as it must if a node pauses after its own check.
+    let expired = kvs::IdempotencyKey::timed(now_ms - 2 * HOUR_MS, 7);
+    let feed = kvs.feed::<String>("orders");
+    let late = feed.clone().with(kvs::CallOptions::default().idempotency_key(expired));
+    assert_eq!(late.add(&"ten".to_owned()).await.unwrap_err().outcome(), kvs::Outcome::Unknown);
+    assert_eq!(feed.len().await.unwrap(), 1);
+}

@@ -2,7 +2,6 @@
 
 import copy
 import tempfile
-import uuid
 from collections.abc import AsyncIterator, Iterable
 from typing import Any, Self, Unpack
 
@@ -377,16 +376,16 @@ class AsyncBoards:
         )
 
     async def _in_batches(
-        self, path: str, key: str | None, query: Query, body: dict[str, Any]
+        self, path: str, given_key: str | None, query: Query, body: dict[str, Any]
     ) -> types.BoardOutcomes:
         """Sends one batch at a time. All have the same key, because each board remembers its own keys."""
-        key = uuid.uuid4().hex if key is None else key
         parts = [{**body, "entries": batch} for batch in batches(body["entries"])]
         # A node checks the size limits of one request before it applies that.
         for part in parts[1:]:
             await self._transport.get(object, path, {**query, "dry_run": True}, json=part)
         boards: list[types.BoardOutcome] = []
         failure: KvsError | None = None
+        key = self._transport.key(given_key)
         for part in parts:
             try:
                 reply = await self._transport.write(types.BoardOutcomes, "POST", path, key, query, json=part)

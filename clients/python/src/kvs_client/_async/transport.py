@@ -1,6 +1,5 @@
 """Sends requests and follows streams, with failover."""
 
-import uuid
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
 from typing import IO, Any, Protocol, TypeVar, cast
@@ -8,6 +7,7 @@ from typing import IO, Any, Protocol, TypeVar, cast
 import httpx
 
 from .._events import Event, Parser
+from .._keys import WriteKey
 from .._retry import Nodes, Retry
 from .._routing import path_key
 from .._runtime import AsyncTokenSource, AsyncWorker
@@ -121,12 +121,16 @@ class AsyncTransport:
                 # `week` may be another week by the next page.
                 query["period"] = page["period"]["id"]
 
+    def key(self, given: str | None) -> WriteKey:
+        """Returns the idempotency key of a call."""
+        return WriteKey(self._nodes.clock, given)
+
     async def write(
         self,
         reply: type[T],
         method: str,
         path: str,
-        key: str | None,
+        key: str | WriteKey | None,
         query: Query = NO_QUERY,
         *,
         json: object = None,
@@ -137,8 +141,8 @@ class AsyncTransport:
         name: str | None = None,
     ) -> T:
         """Writes, with the same idempotency key in each attempt. `extra_time` extends the timeout."""
-        key = uuid.uuid4().hex if key is None else key
-        headers = {**(headers or {}), **key_header(key)}
+        key = key if isinstance(key, WriteKey) else self.key(key)
+        headers = dict(headers or {})
         if json is not None:
             content, headers["Content-Type"] = to_json(json), "application/json"
         body = content if isinstance(content, bytes) else AsyncUpload(content)
@@ -225,8 +229,12 @@ class AsyncTransport:
         extra_time: float = 0,
     ) -> Any:
         while True:
+            if retry.key:
+                headers |= key_header(retry.key.text)
             try:
                 response = await self._open(retry.node, method, path, query, headers, body, extra_time)
+                if retry.key:
+                    retry.key.is_replaceable = False
                 async with aclosing(response):
                     await response.aread()
                 return parse(response)
