@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 
 use crate::auth::Caller;
 use crate::cursor::Cursor;
+use crate::idempotency::fenced::Fence;
 use crate::moved_keys::check_not_moved;
 use crate::parameter::TIME_MS_MAX;
 use crate::request::{Parameters, Path, Store, WriteOptions};
@@ -112,8 +113,8 @@ async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Enti
 }
 
 /// Deletes an entity.
-async fn delete(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<NoContent> {
-    match kvs.entities().remove(&*name, &CallOptions::default()).await? {
+async fn delete(Store(kvs): Store, Path(name): Path<String>, fence: Fence) -> ApiResult<NoContent> {
+    match fence.remove(&kvs, &name).await? {
         true => Ok(NoContent),
         false => Err(missing(&kvs, &name).await),
     }

@@ -340,6 +340,8 @@ mod tests {
         files(&retry).append_bytes("log", b"once").await.unwrap();
         files(&late).put_bytes("log", b"late").await.unwrap_err();
         files(&late).delete("log").await.unwrap_err();
+        let removed = Fence(Some(late.clone())).remove(&kvs, "name").await;
+        assert!(removed.unwrap_err().is_retryable());
         assert!(late.end(End::NotApplied).await);
 
         // The retry has stored its response with the append, although it never ended.

@@ -1,4 +1,4 @@
-//! Writes to files, which commit together with their [claim](super::claim).
+//! Writes that commit together with their [claim](super::claim): those to files, and the deletion of a name.
 //!
 //! An upload takes several steps, but only its last command changes the file. That command runs in one transaction with the check
 //! that the attempt still holds the claim, and with the storing of its response. So an attempt that a retry has taken over changes
@@ -10,9 +10,9 @@ use async_trait::async_trait;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use kvs::Files;
 use kvs::entities::{Bytes, Executor};
 use kvs::file::{Directories, DirectoryAnswer, DirectoryCommand, FileError};
+use kvs::{CallOptions, DbaError, Files, Kvs};
 
 use super::claim::Claim;
 use crate::app::App;
@@ -22,7 +22,7 @@ use crate::response::ApiError;
 /// Returns the status and the body of the response to a write that has left a file with this size.
 pub(crate) type Respond = fn(u64) -> (StatusCode, Bytes);
 
-/// Extracts the request's claim, if it has an idempotency key. The handler must change its file through [`Fence::files`].
+/// Extracts the request's claim, if it has an idempotency key. The handler must make its change through this.
 pub(crate) struct Fence(pub(super) Option<Arc<Claim>>);
 
 impl FromRequestParts<App> for Fence {
@@ -46,6 +46,20 @@ impl Fence {
             Some(claim) => files.committing_through(Arc::new(Commits { claim, respond })),
             None => files,
         }
+    }
+
+    /// Deletes the entity that the request's path names, and returns whether it existed.
+    pub(crate) async fn remove(self, kvs: &Kvs, name: &str) -> Result<bool, DbaError> {
+        let options = &CallOptions::default();
+        let Some(claim) = self.0 else { return kvs.entities().remove(name, options).await };
+        let change = |step: &Executor| {
+            let step = step.clone();
+            async move {
+                let existed = step.remove(name, options).await?;
+                Ok((existed, existed.then(|| (StatusCode::NO_CONTENT, Bytes::default()))))
+            }
+        };
+        claim.commit(change).await
     }
 }
 

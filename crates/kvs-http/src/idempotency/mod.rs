@@ -2,8 +2,8 @@
 //!
 //! - A write that is one command takes [`WriteOptions`]. The entity stores the reply in the same batch as the write.
 //! - Every other write runs inside [`once`], which [`claim`]s the key first and stores the response afterwards.
-//!   The [middleware](super::middleware) does that for each write, so a route can't ignore the header. A write to a file is
-//!   [`fenced`]: it stores the response together with its last step.
+//!   The [middleware](super::middleware) does that for each write, so a route can't ignore the header. A [`fenced`] write,
+//!   such as an upload, stores the response together with its last step.
 //!
 //! The keys of administrative requests stay in the node's [`memory`].
 //!
