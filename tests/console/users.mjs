@@ -20,12 +20,16 @@ async function logIn(username, password, width) {
   const page = await browser.newPage({ viewport: { width, height: 800 }, httpCredentials: { username, password } });
   page.setDefaultTimeout(60_000);
   page.on("pageerror", (error) => assert.fail(error));
-  page.on("response", (response) => assert.notEqual(response.status(), 403, response.url()));
+  // The console offers nothing that the user may not do, but a user can type any command.
+  const isTyped = (response) => response.request().postData() === JSON.stringify({ command: typed });
+  let typed = "";
+  page.on("response", (response) => isTyped(response) || assert.notEqual(response.status(), 403, response.url()));
   await page.goto(CONSOLE);
   const link = (name) => page.getByRole("link", { name, exact: true });
   const input = page.getByLabel("Command", { exact: true });
   /** Types a command, and waits for `reply` in its output. */
   const run = async (line, reply) => {
+    typed = line;
     await input.fill(line);
     await input.press("Enter");
     await page.getByRole("log").locator("> div:last-child > pre:last-child", { hasText: reply }).waitFor();
