@@ -1,11 +1,12 @@
 //! The version of the formats in which a ring stores its data.
 
 use std::fmt;
+use std::sync::Arc;
 
 use kvs_core::{DbaError, Outcome};
 use serde::{Deserialize, Serialize};
 
-use super::{Layout, LayoutError};
+use super::{Layout, LayoutError, Loading};
 
 /// The version of a ring's stored formats. A release refuses to open a ring with a later one than it knows.
 ///
@@ -24,6 +25,8 @@ pub struct Format(pub(crate) u16);
 impl Format {
     /// The version of a layout that doesn't store one.
     pub const FIRST: Self = Self(1);
+    /// The first version in which a restore records the keys that it is loading.
+    const WITH_LOADING_KEYS: Self = Self(5);
     /// The version that this release writes. `docs/internals/format.md` lists what each has added.
     pub const LATEST: Self = Self(6);
 
@@ -74,6 +77,16 @@ impl Layout {
         if self.is_served() {
             return Err(LayoutError::Unchanged);
         }
-        Ok(Self { version: self.version + 1, format: Format::LATEST, ..self.clone() })
+        let mut next = Self { version: self.version + 1, format: Format::LATEST, ..self.clone() };
+        if let Some(restore) = self.saver().filter(|it| it.is_restore()) {
+            // The client of a running restore has the old protocol, so it can't continue.
+            next.saver = restore.interrupted().map(Arc::new).or(next.saver);
+            next.stopped = next.version;
+            if self.format < Format::WITH_LOADING_KEYS {
+                // Any key may be incomplete.
+                next.states = Arc::new(self.states.with_loading(Some(Loading::All)));
+            }
+        }
+        Ok(next)
     }
 }

@@ -45,6 +45,28 @@ fn only_a_restore_uses_the_keys_that_it_loads() {
 }
 
 #[test]
+fn a_migration_interrupts_a_restore_and_closes_the_keys_that_it_may_have_loaded() {
+    let restore =
+        |id| Saver { id, name: Saver::restore_name("kvs", true), absent: BTreeSet::new() };
+    let running = ring_of(1, 4, quorum("1,1,1")).apply(&Change::Stop(restore(7))).unwrap();
+    let prefix = running.states().with_loading(Some(Loading::Prefix(b"a/".to_vec())));
+    for (old, are_others_open) in [
+        (set(&running, prefix, Some(7)).unwrap().with_format(Format(5)), true),
+        (running.with_format(Format(4)), false),
+    ] {
+        let migrated = Layout::decode(&old.migrated().unwrap().encode()).unwrap();
+        assert!(migrated.saver().unwrap().is_interrupted());
+        assert!(migrated.admit(b"a/1", Usage::Write, Some(7)).is_err());
+        assert!(migrated.admit(b"a/1", Usage::Read, None).is_err());
+        assert_eq!(migrated.admit(b"b", Usage::Read, None).is_ok(), are_others_open);
+
+        let repeated = migrated.apply(&Change::Stop(restore(8))).unwrap();
+        let finished = repeated.apply(&Change::Resume { saver: 8 }).unwrap();
+        finished.admit(b"a/1", Usage::Read, None).unwrap();
+    }
+}
+
+#[test]
 fn a_move_that_is_over_changes_neither_keys_nor_states() {
     let open = ring_of(1, 4, quorum("1,1,1"));
     let next = open.states().with(Database::ZERO, DatabaseState::Moving { to: ONE });
