@@ -14,8 +14,18 @@ impl Connection {
         }
     }
 
-    /// Fails if the server could misread this client's encoded requests.
-    pub(crate) fn check_protocol(&self) -> Result<(), ClientError> {
+    /// Fails if the server could misread this client's encoded requests, or this client its replies.
+    ///
+    /// ```no_run
+    /// # async fn example(server: kvs_client::Connection) -> Result<(), kvs_client::ClientError> {
+    /// server.check_protocol()?;
+    /// println!("{}", server.ring_status().await?);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// [`ClientError::Protocol`] if the server has another node protocol.
+    pub fn check_protocol(&self) -> Result<(), ClientError> {
         match self.has_same_protocol {
             true => Ok(()),
             false => Err(ClientError::Protocol { address: self.address.clone() }),

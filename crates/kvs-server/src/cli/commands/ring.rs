@@ -220,11 +220,13 @@ async fn ask_status(server: &Connection) -> Result<Value> {
 }
 
 fn decode<T: DeserializeOwned>(reply: &Value, server: &Connection) -> Result<T> {
+    server.check_protocol()?;
     let advise = |error: serde_json::Error| format!("{error}; use --json to see the raw reply");
     Ok(T::deserialize(reply).map_err(|error| server.strange(false, &advise(error)))?)
 }
 
 pub(super) async fn read_status(server: &Connection) -> Result<RingStatus> {
+    server.check_protocol()?;
     let json = server.ring_status().await?;
     Ok(serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?)
 }
@@ -239,8 +241,14 @@ pub(super) struct ClusterName {
 impl ClusterName {
     const ID_DIGITS: usize = 12;
 
-    pub(super) fn of(status: &RingStatus) -> Self {
-        Self { name: status.cluster_name.clone(), ..Self::of_id(status.cluster_id.as_deref()) }
+    /// Asks a server of any release, because a switch may start at a primary with another node protocol.
+    pub(super) async fn read(server: &Connection) -> Result<Self> {
+        let json = server.ring_status().await?;
+        let status: Value =
+            serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?;
+        let field = |name| status.get(name).and_then(Value::as_str);
+        let name = field("cluster_name").map(str::to_owned);
+        Ok(Self { name, ..Self::of_id(field("cluster_id")) })
     }
 
     pub(super) fn of_id(id: Option<&str>) -> Self {
@@ -250,7 +258,7 @@ impl ClusterName {
 
     /// Asks the server. The name stays unknown after an error, because a user may lack the permission.
     pub(super) async fn ask(server: &Connection) -> Self {
-        read_status(server).await.map_or_else(|_| Self::of_id(None), |status| Self::of(&status))
+        Self::read(server).await.unwrap_or_else(|_| Self::of_id(None))
     }
 
     /// Returns `NAME (ID)`, or only the id.

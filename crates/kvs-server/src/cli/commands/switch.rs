@@ -2,6 +2,9 @@
 //!
 //! A switch has three steps: the primary stops its writes and ships the last ones, the standby applies them, and the standby is
 //! promoted. The command keeps no state. A repeated call finds out from the two clusters which steps remain.
+//!
+//! The primary may run a release with an older node protocol, because a switch is one way to upgrade. So this module sends it only
+//! plain Redis commands, and reads only its name and the status of its backups.
 
 use std::fs;
 use std::time::Duration;
@@ -43,7 +46,6 @@ const REPEAT_OR_CANCEL: &str =
 struct Cluster {
     server: Connection,
     name: ClusterName,
-    ring: RingStatus,
     backups: BackupStatus,
 }
 
@@ -51,8 +53,9 @@ impl Cluster {
     /// Reading the status of backups needs an admin, so this also checks the login before anything changes.
     async fn open(servers: Servers) -> Result<Self> {
         let server = servers.open_one(REPLY_TIMEOUT).await?;
-        let (ring, backups) = (read_status(&server).await?, backup_status::read(&server).await?);
-        Ok(Self { server, name: ClusterName::of(&ring), ring, backups })
+        let (name, backups) =
+            (ClusterName::read(&server).await?, backup_status::read(&server).await?);
+        Ok(Self { server, name, backups })
     }
 
     /// Returns the stop of this cluster's writes, if it is in favour of `successor`.
@@ -69,8 +72,12 @@ impl Cluster {
 
 pub(super) async fn run(args: SwitchArgs, target: &Target, out: &mut Output) -> Result {
     let is_json = out.is_json();
-    let standby = Cluster::open(standby_servers(&args, &target.connect)?).await;
-    let standby = standby.map_err(|error| {
+    let servers = standby_servers(&args, &target.connect)?;
+    let open_standby = async {
+        let standby = Cluster::open(servers).await?;
+        Ok::<_, Failure>((read_status(&standby.server).await?, standby))
+    };
+    let (ring, standby) = open_standby.await.map_err(|error| {
         Failure::Refused(format!(
             "cannot use the standby in --to: {}. {UNCHANGED}. If an earlier switch has stopped the primary's writes, `kvs dump resume` cancels it",
             one_line(&error)
@@ -80,7 +87,8 @@ pub(super) async fn run(args: SwitchArgs, target: &Target, out: &mut Output) -> 
         Err(error) if !error.is_retryable() => return Err(error),
         primary => primary,
     };
-    let switch = Switch { args, standby, spinner: progress::spinner(is_json, "checking"), is_json };
+    let switch =
+        Switch { args, standby, ring, spinner: progress::spinner(is_json, "checking"), is_json };
     let (promotion, is_confirmed) = match &primary {
         Ok(primary) => switch.complete(primary).await?,
         Err(error) => (switch.complete_without_primary(error).await?, false),
@@ -168,6 +176,8 @@ fn standby_servers(args: &SwitchArgs, connect: &ConnectArgs) -> Result<Servers> 
 struct Switch {
     args: SwitchArgs,
     standby: Cluster,
+    /// The status of the standby's ring.
+    ring: RingStatus,
     spinner: ProgressBar,
     is_json: bool,
 }
@@ -278,7 +288,7 @@ impl Switch {
 
     /// Returns why the standby can't take over now.
     fn problem(&self, primary: &Cluster, status: &StandbyStatus) -> Option<String> {
-        let (ring, backup) = (&self.standby.ring, primary.backups.continuous.as_ref());
+        let (ring, backup) = (&self.ring, primary.backups.continuous.as_ref());
         let chain = backup.and_then(|it| it.chain);
         let problem = if primary.backups.standby.is_some() {
             "--connect names a standby, not a primary".to_owned()
