@@ -119,10 +119,10 @@ fn needs_baseline(args: &[OsString]) -> bool {
     is_named && values(args, "--baseline").is_empty()
 }
 
-/// Returns the release whose commit `--baseline` gives in place of a binary.
+/// Returns the commit that `--baseline` gives in place of a binary.
 fn baseline_release(args: &[OsString]) -> Option<&str> {
     let given = values(args, "--baseline").pop();
-    given.filter(|given| releases::RELEASES.iter().any(|(commit, _)| commit == given))
+    given.filter(|given| given.len() >= 7 && given.bytes().all(|it| it.is_ascii_hexdigit()))
 }
 
 /// Returns whether the list `flag` has an item that starts with `prefix`. An absent flag selects everything.
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_commit_of_a_release_is_built() {
+    fn only_a_commit_is_built() {
         for (line, expected) in [
             ("--only put", None),
             ("--baseline old/kvs", None),

@@ -8,21 +8,18 @@ use crate::cargo::{Metadata, Profile, cargo, without_incremental};
 use crate::setup::cache;
 use crate::sh::{self, Error, Result};
 
-/// The commit of each release, and the environment variable that passes its binary's path to the tests.
-pub(crate) const RELEASES: [(&str, &str); 5] = [
-    ("cb22eda", "KVS_FIRST_RELEASE"),
-    ("cb0a297", "KVS_SECOND_RELEASE"),
-    ("058947e", "KVS_THIRD_RELEASE"),
-    ("b5cecde", "KVS_FOURTH_RELEASE"),
-    ("7b23f22", "KVS_FIFTH_RELEASE"),
-];
+/// The commit of the previous release. The tests have fixtures of all earlier ones.
+const PREVIOUS: &str = "16b940ed";
+/// The environment variable that gives the tests the result of [`ready`].
+pub(crate) const VARIABLE: &str = "KVS_SIXTH_RELEASE";
 
-/// Builds a release from git history if this machine hasn't yet, and returns the path of its binary.
-pub(crate) fn ready(metadata: &Metadata, commit: &str) -> Result<PathBuf> {
-    build(metadata, commit, Profile::Dev, &["--package", "kvs-server", "--bin", "kvs"])
+/// Builds the previous release from git history if this machine hasn't yet, and returns the path of its binary.
+pub(crate) fn ready(metadata: &Metadata) -> Result<PathBuf> {
+    let targets = ["--package", "kvs-server", "--features", "leveldb", "--bin", "kvs"];
+    build(metadata, PREVIOUS, Profile::Dev, &targets)
 }
 
-/// Like [`ready`], with a profile. `targets` select the packages and binaries, of which `kvs` must be the last.
+/// Like [`ready`], for any commit and profile. `targets` select the packages and binaries, of which `kvs` must be the last.
 pub(crate) fn build(
     metadata: &Metadata,
     commit: &str,

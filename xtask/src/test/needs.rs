@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::args::Args;
 use super::tiers::Tiers;
 use crate::cargo::{Metadata, cargo};
-use crate::releases::{self, RELEASES};
+use crate::releases;
 use crate::setup::servers::{NGINX, SEAWEEDFS};
 use crate::setup::{self, libraries, packaging, redis};
 use crate::sh::{self, Error, Result};
@@ -86,9 +86,7 @@ pub(super) fn install(metadata: &Metadata, args: &Args) -> Result<Variables> {
         setup::shell_tools::ready()?;
     }
     if args.selects("kvs-server") && args.tiers == Tiers::All {
-        for (commit, variable) in RELEASES {
-            variables.push((variable, releases::ready(metadata, commit)?));
-        }
+        variables.push((releases::VARIABLE, releases::ready(metadata)?));
         libraries::sidekiq();
         variables.extend(setup::import_sources::ready(metadata)?);
         variables.extend(setup::openapi_generator::ready(metadata)?);

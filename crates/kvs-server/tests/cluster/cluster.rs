@@ -211,7 +211,9 @@ impl Cluster {
             self.nodes.iter().enumerate().map(|(n, node)| (&*node.name, state(n))).collect();
         for n in up {
             self[*n].wait_for_ring(&format!("n{n} should see {expected:?}"), |ring| {
-                states(ring) == expected && ring["state"] == "healthy"
+                // The second name is that of the previous release.
+                let is_healthy = matches!(ring["state"].as_str(), Some("healthy" | "effective"));
+                states(ring) == expected && is_healthy
             });
         }
     }

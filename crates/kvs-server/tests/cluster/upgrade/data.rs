@@ -1,6 +1,7 @@
 //! The data that each release stores before an upgrade.
 
 use super::Release::{self, *};
+use super::previous_binary;
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::support::assert_contains;
@@ -42,6 +43,15 @@ const DATA: &[(Release, &str, &str)] = &[
          BOARD.SETTIER league-# # 4\r\nBOARD.BEST league-# # 5 DATA lap\r\nBOARD.ALTER league-# COHORT 5",
         "BOARD.COHORT league-# #",
     ),
+    // A transaction across buckets, a value for a blob file, and a closing with winners.
+    (Sixth, "MULTI\r\nSET buyer/# #\r\nSET seller/# #\r\nSET item/# #\r\nEXEC", "GET seller/#"),
+    (Sixth, "SETRANGE large/# 20000 #", "GETRANGE large/# 20000 -1"),
+    (
+        Sixth,
+        "BOARD.DECLARE prize-# COLUMNS points PERIODS season WINNERS 3\r\nBOARD.ADD prize-# # 25\r\n\
+         BOARD.CLOSE prize-# season:1",
+        "BOARD.PAGE prize-# PERIOD season:1",
+    ),
     (First, "FEED.ADD goals #", "FEED.ALL goals"),
 ];
 
@@ -49,20 +59,17 @@ const DATA: &[(Release, &str, &str)] = &[
 const OLD: &str = "before";
 pub(super) const NEW: &str = "after";
 
-/// Starts three nodes of `release`, and stores its data.
-pub(super) fn start_ring(release: Release) -> Cluster {
-    // With synced writes, the nodes know on any machine that they have lost nothing.
-    let mut flags = vec!["--durability", "always"];
-    if release >= Fifth {
-        // A standby needs as many buckets, and loads a few much faster.
-        flags.extend(["--buckets", "16"]);
-    }
-    let cluster = Cluster::start_program(&release.binary(), 3, &flags);
+/// Starts three nodes of the previous release, and stores its data.
+pub(super) fn start_previous_ring() -> Cluster {
+    // With synced writes, the nodes know on any machine that they have lost nothing. A standby needs as many buckets, and loads a
+    // few much faster.
+    let flags = ["--durability", "always", "--buckets", "16"];
+    let cluster = Cluster::start_program(&previous_binary(), 3, &flags);
     cluster[0].wait_for_voters();
     for node in cluster.nodes() {
         until_contains("+OK\r\n+OK", || node.redis("RING.PUT probe 1"));
     }
-    for (writes, _) in data_of(release) {
+    for (writes, _) in data_of(Sixth) {
         let replies = send(&cluster[0], writes, OLD);
         assert!(!replies.lines().any(|it| it.starts_with('-')), "{writes}: {replies}");
     }
@@ -99,7 +106,7 @@ pub(super) fn store_word(nodes: &[Node], release: Release, word: &str) {
     }
 }
 
-/// Waits until `node` returns all the data that [`start_ring`] has stored.
+/// Waits until `node` returns all the data that its release has stored before the upgrade.
 pub(super) fn assert_has_data(node: &Node, release: Release) {
     until_contains(&line(OLD), || send(node, "RING.GET device/#", OLD));
     assert_has_word(node, release, OLD);
@@ -111,8 +118,10 @@ pub(super) fn assert_has_word(node: &Node, release: Release, word: &str) {
         until_contains(&line(word), || send(node, read, word));
     }
     if release >= Fifth {
+        // After a move of database 0, the HTTP port needs the new number.
+        let (db, _is_moving): (u8, bool) = node.client().retry(&redis::cmd("RING.DATABASE"));
         let league = format!("/v1/boards/league-{word}");
-        node.wait_for_http(&format!("{league}/members/{word}/cohort"), r#""tier":4"#);
+        node.wait_for_http(&format!("{league}/members/{word}/cohort?db={db}"), r#""tier":4"#);
         // The open season keeps its cohorts of three.
         let rules = [
             r#""cohort":3"#,
@@ -120,7 +129,11 @@ pub(super) fn assert_has_word(node: &Node, release: Release, word: &str) {
             r#""promote_min":10"#,
             r#""relegate_inactive":true"#,
         ];
-        assert_contains(&node.wait_for_http(&league, "200 OK"), &rules);
+        assert_contains(&node.wait_for_http(&format!("{league}?db={db}"), "200 OK"), &rules);
+    }
+    if release >= Sixth {
+        let winner = format!(r#""winners":[{{"rank":1,"member":"{word}""#);
+        until_contains(&winner, || send(node, "FEED.ALL prize-#/closings", word));
     }
 }
 
@@ -138,7 +151,7 @@ pub(super) fn assert_upgraded(nodes: &[Node], release: Release) {
         node.wait_for_http("/readyz", "200 OK");
     }
     assert_has_data(&nodes[0], release);
-    store_word(nodes, Fifth, NEW);
+    store_word(nodes, Sixth, NEW);
     nodes[0].run(&["index", "rebuild", "games"]);
     nodes.iter().for_each(|node| assert_has_data(node, release));
 }

@@ -45,6 +45,11 @@ fn a_ring_of_the_fifth_release() {
 }
 
 #[test]
+fn a_ring_of_the_sixth_release() {
+    upgrade(Sixth);
+}
+
+#[test]
 fn a_lost_node_does_not_block_the_upgrade() {
     let mut cluster = stopped_ring(First);
     cluster.remove(0);
