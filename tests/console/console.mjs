@@ -124,7 +124,7 @@ await expand("Calendar, limits and leagues", {
   Start: "aug,1", "Feed of closings": "<i>prizes</i>", "Cohort size": "30", Tiers: "3", Promote: "1", Relegate: "2",
 });
 await press("Create");
-await page.getByText("start at aug,00:00. Keeps 10 closed periods. Closings go to <i>prizes</i>. Cohorts of 30 in 3 tiers").waitFor();
+await page.getByText("start at aug,00:00. Keeps all closed periods. Closings go to <i>prizes</i>. Cohorts of 30 in 3 tiers").waitFor();
 const ann = "<b>ann</b>";
 const entries = Array.from({ length: 31 }, (_, at) => ({ member: at ? `m${10 + at}` : ann, score: 100 - at }));
 await fetch(`${address}v1/boards/game%2Fxp/unranked`, { method: "POST", body: JSON.stringify({ mode: "set", entries }) });

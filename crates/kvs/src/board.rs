@@ -26,7 +26,7 @@ pub use kvs_consistency::{Board, Boards, Membership, Memberships, Submit};
 pub use kvs_sort::board::{
     Alteration, BoardError, BoardInfo, BoardRefusal, BoardUpdate, COLUMNS_MAX, Closing,
     ClosingWithWinners, Cohort, CohortEntry, CohortView, Column, ColumnType, Correction, Cycle,
-    DATA_BYTES_MAX, Direction, ENTRIES_MAX, Entry, KEEP_MAX, League, LeagueOptions,
+    DATA_BYTES_MAX, Direction, ENTRIES_MAX, Entry, KEEP_ALL, KEEP_MAX, League, LeagueOptions,
     MEMBER_BYTES_MAX, Mode, Movement, Number, Page, Period, PeriodInfo, PeriodKind, Query,
     RankStyle, Results, Rules, Score, Start, Submission, Submitted, TYPE, Ties, UPDATES_MAX,
     Updated, WINNERS_MAX, Winner, closings_feed,

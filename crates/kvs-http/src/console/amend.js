@@ -81,12 +81,13 @@ function erasureUnderPrefix(name, then) {
 }
 
 function alteration(url, rules, then) {
-  const keep = make("input", { name: "keep", type: "number", min: 0, required: true, value: rules.keep });
+  const keep = make("input", { name: "keep", type: "number", min: 0, placeholder: "all", value: rules.keep ?? "" });
   const limit = make("input", { name: "limit", type: "number", min: 1, placeholder: "none", value: rules.limit ?? "" });
   return section("Alter the limits", async () => {
-    const wanted = { keep: keep.valueAsNumber, limit: limit.value ? limit.valueAsNumber : null };
+    const wanted = { keep: keep.value ? keep.valueAsNumber : null, limit: limit.value ? limit.valueAsNumber : null };
     const members = wanted.limit === null ? "all members" : `the best ${wanted.limit} of each open period`;
-    if (!confirm(`Keep ${count(wanted.keep, "closed period")} and ${members}? Anything beyond that is deleted.`)) return null;
+    const periods = wanted.keep === null ? "all closed periods" : count(wanted.keep, "closed period");
+    if (!confirm(`Keep ${periods} and ${members}? Anything beyond that is deleted.`)) return null;
     return (await post(url("alter"), JSON.stringify(wanted))).altered ? "Altered the board." : "Nothing changed.";
   }, then, field("Closed periods to keep", keep, false), rules.cohort ? null : field("Size limit", limit, false), make("button", {}, "Alter"));
 }

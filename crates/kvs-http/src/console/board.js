@@ -30,7 +30,7 @@ function describeRules({ rules, open_rules, closings }) {
   return [
     `Ranked by ${order}, then by ${TIES[ties]}.`,
     has_calendar && `Periods use the time zone ${zone}${start ? `, and start at ${start}` : ""}.`,
-    periods.some((period) => period !== "all") && `Keeps ${count(keep, "closed period")}. Closings go to ${closings}.`,
+    periods.some((period) => period !== "all") && `Keeps ${keep === null ? "all closed periods" : count(keep, "closed period")}. Closings go to ${closings}.`,
     winners && `They list ${count(winners, "winner")}${rules.cohort ? " of each cohort" : ""}.`,
     limit && `Keeps the best ${limit}.`,
     open_rules && `${describeLeague(open_rules)} From the next period:`,
@@ -55,7 +55,7 @@ export function declaration() {
   const ties = make("select", { name: "ties" }, Object.entries(TIES).map(([rule, label]) => option(rule, label)));
   const periods = make("input", { name: "periods", required: true, value: "all", title: "Any of all, hour, day, week, month, year and season" });
   const zone = make("input", { name: "zone", required: true, value: "UTC" });
-  const keep = make("input", { name: "keep", type: "number", min: 0, required: true, value: 10 });
+  const keep = make("input", { name: "keep", type: "number", min: 0, placeholder: "all" });
   const limit = make("input", { name: "limit", type: "number", min: 1, placeholder: "none" });
   const start = make("input", { name: "start", placeholder: "optional", title: "For example 04:00, fri,18:30 or aug,1" });
   const closings = make("input", { name: "closings", placeholder: "NAME/closings" });
@@ -68,7 +68,7 @@ export function declaration() {
   };
   const write = (name) => put(path("boards", name), JSON.stringify({
     columns: items(columns).map(column), ties: ties.value, periods: items(periods), zone: zone.value,
-    keep: keep.valueAsNumber, limit: number(limit), start: start.value || null, closings: closings.value || null,
+    keep: number(keep), limit: number(limit), start: start.value || null, closings: closings.value || null,
     cohort: number(cohort), tiers: number(tiers), promote: number(promote), relegate: number(relegate),
   }));
   const more = disclosure("Calendar, limits and leagues", make("div", { class: "row" },

@@ -88,7 +88,7 @@ columns   points:i64:high,seconds:f64:low
 ties      first
 periods   season,all
 zone      UTC
-keep      10
+keep      all
 limit     none
 closings  race/closings
 
@@ -205,7 +205,7 @@ columns      xp:i64:high
 ties         first
 periods      season
 zone         UTC
-keep         10
+keep         all
 limit        none
 closings     xp/closings
 league       cohort 2, tiers 3, promote 1, relegate 0, relegate inactive, promote min -5

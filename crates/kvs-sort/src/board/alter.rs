@@ -7,11 +7,13 @@ use serde::{Deserialize, Serialize};
 use super::league::{LeagueRules, NoLeague};
 use super::standings::Standings;
 use super::state::Board;
-use super::{BoardRefusal, ENTRIES_MAX, League, LeagueOptions, Number, Rules};
+use super::{BoardRefusal, ENTRIES_MAX, KEEP_ALL, League, LeagueOptions, Number, Rules};
 use crate::Cleaned;
 
 /// The number of earlier values of a rule that a declaration may name: the original one, and the latest others.
 const EARLIER_MAX: usize = 8;
+/// The `keep` that releases up to 0.1.3 stored for a declaration without one.
+const FORMER_KEEP_DEFAULT: u32 = 10;
 /// The key suffix of the row with the earlier values of `winners`.
 const EARLIER_WINNERS: u8 = 0x13;
 
@@ -75,7 +77,7 @@ impl LeagueChange {
 }
 
 impl Alteration {
-    /// Changes how many closed periods stay readable. Raising it brings no period back.
+    /// Changes how many closed periods stay readable, which may be [all](KEEP_ALL). Raising it brings no period back.
     #[must_use]
     pub fn keep(self, keep: u32) -> Self {
         Self { keep: Some(keep), ..self }
@@ -143,8 +145,13 @@ impl Board<'_> {
         if declared != winners && self.earlier_winners().await?.contains(&declared) {
             rules = rules.winners(winners);
         }
-        if self.extension().earlier_limits.contains(&(rules.keep, rules.limit)) {
-            (rules.keep, rules.limit) = (self.rules().keep, self.rules().limit);
+        let current = (self.rules().keep, self.rules().limit);
+        let is_declared = |&(keep, limit): &(u32, Option<u64>)| {
+            limit == rules.limit
+                && (keep == rules.keep || (keep, rules.keep) == (FORMER_KEEP_DEFAULT, KEEP_ALL))
+        };
+        if self.extension().earlier_limits.iter().chain([&current]).any(is_declared) {
+            (rules.keep, rules.limit) = current;
         }
         if LeagueRules::of(&rules).is_some_and(|it| self.league_history().declarable.contains(&it))
             && let Some(latest) = LeagueRules::of(self.rules())
@@ -217,6 +224,11 @@ impl Board<'_> {
         history.change(open, current, next);
         history.prune(first, next);
         remember(&mut history.declarable, before);
+        if history.is_too_long() {
+            let problem =
+                "the league's rules have changed in too many of its periods; lower `keep` first";
+            return Err(BoardRefusal::invalid(problem).into());
+        }
         Ok(())
     }
 

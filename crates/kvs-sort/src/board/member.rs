@@ -29,15 +29,7 @@ impl Board<'_> {
     async fn filled_periods(&self) -> Result<Vec<Summary>> {
         let mut periods = Vec::new();
         for series in self.series() {
-            let mut end = self.first_retained(series).max(series.first);
-            let mut indexes = Vec::from_iter((end..=series.open.index).rev());
-            while let Some((index, _)) =
-                self.last_stored(series.open.kind, self.first_intact(series)?, end).await?
-            {
-                indexes.push(index);
-                end = index;
-            }
-            for index in indexes {
+            for index in self.indexes_from(series, self.first_intact(series)?).await? {
                 periods.extend(self.stored_summary(series, index).await?.filter(|it| it.len > 0));
             }
         }

@@ -96,7 +96,13 @@ const DATA_LENGTH: &str = "data length in bytes";
 pub const ENTRIES_MAX: usize = 1_000;
 /// The maximum of a submit's members times the board's open periods, so that its writes fit into one batch.
 pub const UPDATES_MAX: usize = 2_000;
-/// The maximum of [`Rules::keep`](Rules#structfield.keep).
+/// The largest number of periods that [`Rules::keep`](Rules#structfield.keep) can name.
 pub const KEEP_MAX: u32 = 1_000;
+/// The value of [`Rules::keep`](Rules#structfield.keep) that keeps all periods, which is the default.
+///
+/// ```
+/// assert_eq!(kvs_sort::board::Rules::default().keep, kvs_sort::board::KEEP_ALL);
+/// ```
+pub const KEEP_ALL: u32 = u32::MAX;
 /// The maximum of [`Rules::winners`].
 pub const WINNERS_MAX: u32 = 1_000;

@@ -34,7 +34,8 @@ pub struct PeriodInfo {
 pub struct BoardInfo {
     /// The declaration, with all alterations. A league's open period may still have [earlier rules](Self::rules_in).
     pub rules: Rules,
-    /// For each declared kind, the open period and then the readable closed ones, newest first.
+    /// For each declared kind, the open period and then the readable closed ones, newest first. Before the last 1,000, periods
+    /// in which the board wasn't used are left out.
     pub periods: Vec<PeriodInfo>,
     /// The name of the feed of [closings](super::Closing).
     pub closings: Vec<u8>,

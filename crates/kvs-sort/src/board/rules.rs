@@ -9,8 +9,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::error::quoted;
 use super::extended::Extended;
 use super::{
-    BoardRefusal, COLUMNS_MAX, ColumnType, Cycle, Direction, KEEP_MAX, League, LeagueOptions,
-    Number, PeriodKind, Start, Ties, WINNERS_MAX, calendar,
+    BoardRefusal, COLUMNS_MAX, ColumnType, Cycle, Direction, KEEP_ALL, KEEP_MAX, League,
+    LeagueOptions, Number, PeriodKind, Start, Ties, WINNERS_MAX, calendar,
 };
 
 /// The longest column name, in bytes.
@@ -102,7 +102,7 @@ pub struct Rules {
     pub periods: Vec<Cycle>,
     /// The IANA time zone of days, weeks and months. Default: `UTC`.
     pub zone: String,
-    /// How many closed periods of each kind stay readable, at most 1,000. Default: 10.
+    /// How many closed periods of each kind stay readable, at most 1,000. Default: [`KEEP_ALL`].
     pub keep: u32,
     /// The maximum number of members in a period, at least 1. Default: none.
     pub limit: Option<u64>,
@@ -130,6 +130,7 @@ struct Readable {
     ties: Ties,
     periods: Vec<Cycle>,
     zone: String,
+    #[serde(serialize_with = "write_keep", deserialize_with = "read_keep")]
     keep: u32,
     limit: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -138,6 +139,15 @@ struct Readable {
     league_options: LeagueOptions,
     #[serde(default, skip_serializing_if = "is_zero")]
     winners: u32,
+}
+
+/// Writes [`KEEP_ALL`] as `null`.
+fn write_keep<S: Serializer>(keep: &u32, serializer: S) -> Result<S::Ok, S::Error> {
+    (*keep != KEEP_ALL).then_some(keep).serialize(serializer)
+}
+
+fn read_keep<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or(KEEP_ALL))
 }
 
 fn is_zero(number: &u32) -> bool {
@@ -187,7 +197,7 @@ impl Rules {
             ties: Ties::First,
             periods: vec![Cycle::AllTime],
             zone: "UTC".to_owned(),
-            keep: 10,
+            keep: KEEP_ALL,
             limit: None,
             extension: None,
             league_options: LeagueOptions::default(),
@@ -295,6 +305,18 @@ impl Rules {
         Self { keep, ..self }
     }
 
+    /// Returns how many closed periods of each kind stay readable, or `None` if all do.
+    ///
+    /// ```
+    /// use kvs_sort::board::Rules;
+    ///
+    /// assert_eq!(Rules::default().kept_periods(), None);
+    /// assert_eq!(Rules::default().keep(4).kept_periods(), Some(4));
+    /// ```
+    pub fn kept_periods(&self) -> Option<u32> {
+        (self.keep != KEEP_ALL).then_some(self.keep)
+    }
+
     /// Keeps only the best `limit` members of each period.
     #[must_use]
     pub fn limit(self, limit: u64) -> Self {
@@ -394,8 +416,8 @@ impl Rules {
         if let Some(cycle) = repeated(&self.kinds()) {
             return Some(format!("period {cycle} is listed twice"));
         }
-        if self.keep > KEEP_MAX {
-            return Some(format!("a board keeps at most {KEEP_MAX} periods, not {}", self.keep));
+        if let Some(keep) = self.kept_periods().filter(|keep| *keep > KEEP_MAX) {
+            return Some(format!("a board keeps all periods or at most {KEEP_MAX}, not {keep}"));
         }
         if self.winners > WINNERS_MAX {
             return Some(format!(
@@ -429,12 +451,13 @@ fn repeated<T: PartialEq>(items: &[T]) -> Option<&T> {
 
 impl fmt::Display for Rules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { columns, ties, zone, keep, limit, .. } = self;
+        let Self { columns, ties, zone, limit, .. } = self;
         f.write_str("columns")?;
         columns.iter().try_for_each(|column| write!(f, " {column}"))?;
         write!(f, ", ties {ties}, periods")?;
         self.kinds().iter().try_for_each(|cycle| write!(f, " {cycle}"))?;
-        write!(f, ", zone {zone}, keep {keep}")?;
+        write!(f, ", zone {zone}")?;
+        self.kept_periods().iter().try_for_each(|keep| write!(f, ", keep {keep}"))?;
         limit.iter().try_for_each(|limit| write!(f, ", limit {limit}"))?;
         if self.period_start() != Start::default() {
             write!(f, ", start {}", self.period_start())?;

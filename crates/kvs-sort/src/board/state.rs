@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::calendar::{CLOCK_MS_MAX, Calendar};
 use super::extended::Extended;
 use super::league::{LeagueHistory, Seat};
-use super::{BoardInfo, BoardRefusal, Period, PeriodInfo, PeriodKind, Rules};
+use super::{BoardInfo, BoardRefusal, KEEP_MAX, Period, PeriodInfo, PeriodKind, Rules};
 use crate::Leaderboard;
 
 /// The state in a board's header.
@@ -452,11 +452,25 @@ impl<'a> Board<'a> {
         PeriodInfo { id: Period::at(kind, index), members: len, starts_ms, ends_ms, is_closed }
     }
 
-    /// Returns the rules and all readable periods since the declaration.
+    /// Returns the indexes of the periods from `start` to the open one, newest first. Periods that may have passed in great
+    /// numbers without a command are left out unless they have rows: those that have expired, and those before the last [`KEEP_MAX`].
+    pub(super) async fn indexes_from(&self, series: &Series, start: u32) -> Result<Vec<u32>> {
+        let recent = series.open.index.saturating_sub(KEEP_MAX);
+        let mut end = recent.max(self.first_retained(series)).max(series.first);
+        let mut indexes = Vec::from_iter((end..=series.open.index).rev());
+        while let Some((index, _)) = self.last_stored(series.open.kind, start, end).await? {
+            indexes.push(index);
+            end = index;
+        }
+        Ok(indexes)
+    }
+
+    /// Returns the rules and the readable periods since the declaration.
     pub(super) async fn info(&self) -> Result<BoardInfo> {
         let (mut periods, mut revisions) = (Vec::new(), Vec::new());
         for series in self.series() {
-            for index in (self.first_retained(series).max(series.first)..=series.open.index).rev() {
+            let first = self.first_retained(series).max(series.first);
+            for index in self.indexes_from(series, first).await? {
                 let period = self.summary(series, index).await?;
                 periods.push(self.describe(&period));
                 revisions.push(period.revision);

@@ -27,7 +27,7 @@ fn the_listing_of_remnants_has_a_stable_encoding() {
 fn the_winners_of_a_board_have_a_stable_encoding() {
     let change = board::Alteration::default().keep(7);
     let alter = BoardCommand::AlterWinners(Box::new((change, change.league, 3)));
-    let rules = board::Rules::new([]).periods([]).zone("").winners(3);
+    let rules = board::Rules::new([]).keep(10).periods([]).zone("").winners(3);
     for (command, bytes) in [
         (alter, &[35, 1, 7, 0, 0, 0, 0, 0, 0, 0, 3][..]),
         (BoardCommand::Declare { rules }, &[0, 0, 0, 0, 0, 10, 2, 0, 2, 0, 0, 2, 0, 3]),

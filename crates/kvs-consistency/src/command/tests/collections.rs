@@ -56,6 +56,7 @@ fn corrections_and_leagues_have_a_stable_encoding() {
     let submission = || board::Submission::new(member(), vec![board::Number::Int(-2)]);
     let league = |query| BoardCommand::League { period, query, is_after_roll };
     let rules = board::Rules::new([board::Column::int("p")])
+        .keep(10)
         .period_kinds([PeriodKind::Yearly, PeriodKind::Weekly, PeriodKind::Hourly])
         .start("aug,3,fri,06:09".parse().unwrap())
         .league(League::new(8).tiers(3).promote(2).relegate(1))

@@ -364,7 +364,7 @@ fn string_fixture() -> [(Command, Vec<u8>); 7] {
 fn board_fixture() -> Vec<(Command, Vec<u8>)> {
     let (member, period, ranks) = (|| OrderedBytes(vec![9]), None, RankStyle::Shared);
     let read = |query| BoardCommand::Read { period, ranks, query, is_after_roll: false };
-    let rules = board::Rules::new([board::Column::float("p").low_first()]).limit(5);
+    let rules = board::Rules::new([board::Column::float("p").low_first()]).keep(10).limit(5);
     let score = || vec![board::Number::Int(-2)];
     let submissions = vec![board::Submission::new(member(), score()).data("d")];
     let (min, max) = (Bound::Included(score()), Bound::Unbounded);

@@ -179,7 +179,7 @@ fn members<S>(page: Page<String, S>) -> Vec<String> {
 async fn the_stored_format_is_pinned() {
     let f = Fixture::with_random(Arc::new(Zeros));
     f.set_clock(5);
-    let rules = Rules::new([Column::int("p")]).periods([Cycle::Season]);
+    let rules = Rules::new([Column::int("p")]).keep(10).periods([Cycle::Season]);
     let board = f.kvs.board::<u8, i64>("b", &rules).await.unwrap();
     board.set(&7_u8, 3).data("d").await.unwrap();
     board.close_season().await.unwrap();
@@ -205,7 +205,7 @@ async fn the_stored_format_is_pinned() {
 async fn the_stored_format_of_level_3_is_pinned() {
     let f = Fixture::with_random(Arc::new(Zeros));
     f.set_clock(5);
-    let rules = Rules::new([Column::int("p")]).periods([Cycle::Season]).closings("f");
+    let rules = Rules::new([Column::int("p")]).keep(10).periods([Cycle::Season]).closings("f");
     let rules = rules.league(League::new(4).tiers(2).promote(1));
     let board = f.kvs.board::<u8, i64>("b", &rules).await.unwrap();
     board.set(&7_u8, 3).data("d").await.unwrap();
@@ -243,7 +243,7 @@ async fn the_stored_format_of_level_3_is_pinned() {
 async fn the_stored_format_of_level_4_is_pinned() {
     let f = Fixture::with_random(Arc::new(Zeros));
     f.set_clock(5);
-    let rules = Rules::new([Column::int("p")]).periods([Cycle::Season]);
+    let rules = Rules::new([Column::int("p")]).keep(10).periods([Cycle::Season]);
     let rules = rules.league(League::new(4).tiers(2).promote(1));
     let board = f.kvs.board::<u8, i64>("b", &rules).await.unwrap();
     board.set_tier(&7_u8, 2).await.unwrap();

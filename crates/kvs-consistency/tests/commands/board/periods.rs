@@ -4,7 +4,9 @@ use kvs_consistency::{Board, Command, Entities};
 use kvs_core::codec::Raw;
 use kvs_core::entity::outbox::Outbox;
 use kvs_core::{CallOptions, CommandId};
-use kvs_sort::board::{BoardCommand, BoardRefusal, Cycle, Mode, Period, PeriodKind, Rules, Start};
+use kvs_sort::board::{
+    Alteration, BoardCommand, BoardRefusal, Cycle, KEEP_ALL, Mode, Period, PeriodKind, Rules, Start,
+};
 
 use super::{DAY, FRIDAY, Fixture, HOUR, members, refusal};
 
@@ -207,4 +209,38 @@ async fn periods_follow_their_start() {
     for invalid in ["0", "32", "24:00", "04:60", "mon,fri", "noon"] {
         assert!(invalid.parse::<Start>().is_err(), "{invalid}");
     }
+}
+
+#[tokio::test]
+async fn a_board_keeps_all_periods_by_default() {
+    let f = Fixture::new();
+    let board =
+        f.declare(Rules::default().period_kinds([PeriodKind::Hourly, PeriodKind::Season])).await;
+    board.add("ann", 1).await.unwrap();
+    let first = board.top(1).await.unwrap().period.id;
+    for _ in 0..12 {
+        board.close_season().await.unwrap();
+    }
+    f.set_clock(FRIDAY + 5_000 * HOUR);
+    board.add("bob", 1).await.unwrap();
+    f.walk().await;
+    for period in [first, Period::season(1)] {
+        assert_eq!(members(board.period(period).top(1).await.unwrap()), ["ann"]);
+    }
+    // The listing skips the unused hours before the last 1,000.
+    let periods = board.info().await.unwrap().unwrap().periods;
+    assert_eq!((periods.len(), periods[1_001].id), (1_002 + 13, first));
+}
+
+#[tokio::test]
+async fn a_board_with_the_former_default_accepts_a_declaration_without_keep() {
+    let (f, rules) = (Fixture::new(), Rules::default().periods([Cycle::Season]));
+    let board = f.declare(rules.clone().keep(10)).await;
+    for keep in [10, 3, KEEP_ALL] {
+        board.alter(Alteration::default().keep(keep)).await.unwrap();
+        assert!(!board.declare(&rules).await.unwrap());
+        assert_eq!(board.info().await.unwrap().unwrap().rules.keep, keep);
+    }
+    let other: Board<String, i64> = f.kvs.board("other", &rules.clone().keep(9)).await.unwrap();
+    assert!(matches!(refusal(other.declare(&rules).await), BoardRefusal::AlreadyDeclared { .. }));
 }

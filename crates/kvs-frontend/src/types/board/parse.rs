@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use kvs::board::{Number, Period, Submission};
+use kvs::board::{KEEP_ALL, Number, Period, Submission};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -59,6 +59,14 @@ pub fn number(text: &str) -> Result<Number, String> {
 pub fn season(text: &str) -> Result<Period, &'static str> {
     let number = text.strip_prefix("season:").unwrap_or(text).parse();
     number.map(Period::season).map_err(|_invalid| "name the season by its number, such as 1")
+}
+
+/// Parses how many closed periods to keep, or `all`.
+pub fn keep(text: &str) -> Result<u32, &'static str> {
+    if text.eq_ignore_ascii_case("all") {
+        return Ok(KEEP_ALL);
+    }
+    text.parse().map_err(|_invalid| "the periods to keep are a number, or all")
 }
 
 /// Parses a size limit, or `none`.

@@ -33,7 +33,9 @@ pub struct BoardRules {
     #[cfg_attr(feature = "server", schema(value_type = Vec<BoardCycle>))]
     pub periods: Vec<String>,
     pub zone: String,
-    pub keep: u32,
+    /// Null if the board keeps all periods.
+    #[cfg_attr(feature = "server", schema(required))]
+    pub keep: Option<u32>,
     #[cfg_attr(feature = "server", schema(required))]
     pub limit: Option<u64>,
     /// Absent for the default.
@@ -213,10 +215,10 @@ fn rules(rules: board::Rules) -> BoardRules {
         relegate: league.map(|it| it.relegate),
         relegate_inactive: options.relegate_inactive.then_some(true),
         promote_min: options.promote_min.map(ScoreColumn::Number),
+        keep: rules.kept_periods(),
         columns: rules.columns.into_iter().map(column).collect(),
         ties: rules.ties.to_string(),
         zone: rules.zone,
-        keep: rules.keep,
         limit: rules.limit,
     }
 }

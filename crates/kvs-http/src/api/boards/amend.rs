@@ -92,7 +92,10 @@ async fn erase(
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Alter {
-    keep: Option<u32>,
+    /// `null` keeps all periods.
+    #[serde(default, deserialize_with = "given")]
+    #[schema(value_type = Option<u32>)]
+    keep: Option<Option<u32>>,
     /// `null` removes the limit.
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<u64>)]
@@ -115,6 +118,7 @@ impl From<Alter> for Alteration {
     fn from(alter: Alter) -> Self {
         let Alter { keep, limit, cohort, tiers, promote, relegate, relegate_inactive, .. } = alter;
         let promote_min = alter.promote_min.map(|score| score.map(|it| it.0));
+        let keep = keep.map(|keep| keep.unwrap_or(kvs::board::KEEP_ALL));
         let mut alteration = Self::default();
         (alteration.keep, alteration.limit, alteration.winners) = (keep, limit, alter.winners);
         alteration.league =

@@ -44,6 +44,7 @@ struct BoardDeclaration {
     #[schema(value_type = Option<Vec<BoardCycle>>)]
     periods: Option<Vec<String>>,
     zone: Option<String>,
+    /// How many closed periods of each kind stay readable. By default, all do.
     keep: Option<u32>,
     limit: Option<u64>,
     /// When periods start, such as `04:00`, `fri,18:30` or `aug,1`.

@@ -71,7 +71,7 @@ async fn alter(call: &mut Call, request: Request) -> CommandResult {
     let mut alteration = Alteration::default();
     while !options.is_empty() {
         if options.next_is("KEEP") {
-            alteration.keep = Some(small_number(&mut options)?);
+            alteration.keep = Some(options.parse_with(parse::keep)?);
         } else if options.next_is("LIMIT") {
             alteration.limit = Some(options.parse_with(parse::limit)?);
         } else if options.next_is("WINNERS") {
@@ -90,7 +90,7 @@ pub(crate) const COMMANDS: Group = Group {
     name: "board",
     commands: &[
         Command::new("BOARD.ALTER", -2, "key [KEEP n] [LIMIT n] [WINNERS n] [COHORT n] [TIERS n] [PROMOTE n] [RELEGATE n] [RELEGATEINACTIVE YES|NO] [PROMOTEMIN score]",
-            "Changes how many closed periods stay readable, the size limit, the number of winners, or a league from its next period on. LIMIT and PROMOTEMIN may be NONE.",
+            "Changes how many closed periods stay readable, the size limit, the number of winners, or a league from its next period on. KEEP may be ALL, and LIMIT and PROMOTEMIN may be NONE.",
             &[Write, OwnTransactions], &[key(1, &[RW, Update, Delete])], run!(alter)),
         Command::new("BOARD.CORRECT", -8, "key mode PERIODS periods [CREATE] [WITHDATA] [ID text] ENTRIES member score [data] [member score [data]…]",
             "Changes scores in exactly the given periods, closed or open.",

@@ -251,8 +251,8 @@ pub(crate) enum AmendCommand {
     Alter {
         /// Board name
         name: String,
-        /// Number of closed periods of each kind that stay readable
-        #[arg(long, value_name = "N")]
+        /// Number of closed periods of each kind that stay readable, or `all`
+        #[arg(long, value_name = "N", value_parser = parse::keep)]
         keep: Option<u32>,
         /// Keep only the best N members of each open period, or `none` for all
         #[arg(long, value_name = "N", value_parser = parse::limit)]
@@ -340,7 +340,7 @@ pub(crate) struct Declaration {
     /// IANA time zone of days, weeks and months [default: UTC]
     #[arg(long)]
     pub(crate) zone: Option<String>,
-    /// Number of closed periods of each kind that stay readable [default: 10]
+    /// Number of closed periods of each kind that stay readable [default: all]
     #[arg(long, value_name = "N")]
     pub(crate) keep: Option<u32>,
     /// Keep only the best N members of each period

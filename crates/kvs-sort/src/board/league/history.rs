@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::rules::{LeagueRules, TIERS_MAX};
 use crate::board::{BoardRefusal, KEEP_MAX, Rules};
 
-/// The most eras in a restored history: one for each kept period, and those that [`LeagueHistory::prune`] leaves.
+/// The most eras in a history: one for each kept period, and those that [`LeagueHistory::prune`] leaves.
 const ERAS_MAX: usize = 2 * (KEEP_MAX + TIERS_MAX) as usize;
 
 /// A league's earlier rules. The board's [`Rules`] hold for all later periods.
@@ -31,6 +31,10 @@ impl LeagueHistory {
     /// Returns whether the league was never altered.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    pub(in crate::board) fn is_too_long(&self) -> bool {
+        self.eras.len() + self.declarable.len() > ERAS_MAX
     }
 
     /// Returns the rules of a period, unless it has the latest ones.
@@ -85,7 +89,7 @@ impl LeagueHistory {
     /// Validates the history of a copy, whose board has these rules.
     pub(super) fn normalized(mut self, latest: &Rules) -> Result<Self, BoardRefusal> {
         let leagues = self.eras.iter().map(|era| era.rules.league).chain(latest.league_rules());
-        if self.eras.len() + self.declarable.len() > ERAS_MAX
+        if self.is_too_long()
             || !self.eras.is_sorted_by(|one, next| one.last < next.last)
             || !leagues.is_sorted_by_key(|league| league.tiers)
         {

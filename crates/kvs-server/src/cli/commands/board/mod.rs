@@ -253,7 +253,7 @@ fn print_info(info: BoardInfo, out: &mut Output) -> Result {
         ("ties", rules.ties.to_string()),
         ("periods", joined(rules.kinds())),
         ("zone", rules.zone.clone()),
-        ("keep", rules.keep.to_string()),
+        ("keep", rules.kept_periods().map_or("all".to_owned(), |keep| keep.to_string())),
         ("limit", rules.limit.map_or("none".to_owned(), |limit| limit.to_string())),
         ("closings", String::from_utf8_lossy(&info.closings).into_owned()),
     ];
