@@ -97,7 +97,7 @@
 //! # One writer at a time
 //! A set is an [entity](kvs_core::entity): the rows of the partition with the set's name. Every write is a
 //! read-modify-write, so overlapping writes would corrupt the counts. Handles on one [`Store`](kvs_core::Store)
-//! therefore serialize their writes with a lock. Reads don't take it.
+//! therefore serialize their writes with a lock. Queries of ranks and of tables take it too.
 //!
 //! ```
 //! use std::sync::Arc;

@@ -1,5 +1,6 @@
 //! The untyped handle that all typed handles are built on.
 
+use std::any::Any;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +9,6 @@ use futures_util::FutureExt;
 use kvs_core::codec::Shapes;
 use kvs_core::entity::operation::Operation;
 use kvs_core::entity::typed::{Claim, TypeCheck, ValueUse};
-use kvs_core::env::Env;
 use kvs_core::{CallOptions, Dba, Value};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -143,21 +143,16 @@ impl Entity {
         }
     }
 
-    /// Returns the committed rows if they are in this process. Lists are streamed from them, and each item is decoded
-    /// in place.
-    pub(crate) fn rows(&self) -> Option<Arc<dyn Dba>> {
-        self.entities.rows()
+    /// Returns the guard of a pinned snapshot, if that is in this process.
+    pub(crate) fn retain_snapshot(&self, id: u64) -> Option<Arc<dyn Any + Send + Sync>> {
+        self.entities.retain_snapshot(id)
     }
 
-    /// Returns the clock by which commands read those rows.
-    pub(crate) fn env(&self) -> Env {
-        self.entities.env().cloned().unwrap_or_default()
-    }
-
-    /// Like [`rows`](Self::rows), but reading the header checks the claim, as a query of the data type `O` does.
+    /// Returns the committed rows if they are in this process. Reading the header checks the claim, as a query of the data
+    /// type `O` does.
     pub(crate) fn checked_rows<O: Operation>(&self, usage: ValueUse) -> Option<Arc<dyn Dba>> {
         let check = TypeCheck { claim: self.claim.clone(), usage, is_empty: O::is_empty_header };
-        self.rows().map(|rows| check.guard(rows))
+        self.entities.rows().map(|rows| check.guard(rows))
     }
 }
 

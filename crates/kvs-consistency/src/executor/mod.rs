@@ -11,6 +11,7 @@ pub(crate) mod split;
 mod transaction;
 mod wait;
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -268,12 +269,16 @@ impl Entities for Executor {
         self.0.ledger(name)
     }
 
-    fn rows(&self) -> Option<Arc<dyn Dba>> {
-        self.0.rows()
-    }
-
     fn env(&self) -> Option<&Env> {
         self.0.env()
+    }
+
+    fn retain_snapshot(&self, id: u64) -> Option<Arc<dyn Any + Send + Sync>> {
+        self.0.retain_snapshot(id)
+    }
+
+    fn rows(&self) -> Option<Arc<dyn Dba>> {
+        self.0.rows()
     }
 }
 

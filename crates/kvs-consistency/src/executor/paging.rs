@@ -1,5 +1,8 @@
 //! Reads the pages of a stream from one snapshot.
 
+use std::any::Any;
+use std::sync::Arc;
+
 use kvs_core::Value;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::PAGE_ITEMS_MAX;
@@ -13,24 +16,25 @@ use crate::registry::{Command, Failure};
 /// first page, no snapshot is needed. Otherwise the owner takes a snapshot, and all pages are read from it, including
 /// the first one again. Reads with weaker consistency take no snapshot, so each of their pages is consistent only
 /// within itself.
-#[derive(Clone, Copy)]
 pub(crate) struct Paging {
     items: u32,
     snapshot: Option<u64>,
+    /// Releases an embedded store's snapshot when the stream ends or is dropped.
+    _guard: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Paging {
-    pub(crate) const FIRST: Self = Self { items: 16, snapshot: None };
+    pub(crate) const FIRST: Self = Self { items: 16, snapshot: None, _guard: None };
     const LONGEST: u32 = 1_024;
 
     /// Starts with a page of `items` items, clamped to the maximum page size.
     pub(crate) fn of(items: usize) -> Self {
         let items = items.clamp(1, PAGE_ITEMS_MAX as usize);
-        Self { items: items as u32, snapshot: None }
+        Self { items: items as u32, snapshot: None, _guard: None }
     }
 
     /// Returns the size of the next page.
-    pub(crate) fn items(self) -> u32 {
+    pub(crate) fn items(&self) -> u32 {
         self.items
     }
 
@@ -56,7 +60,9 @@ impl Paging {
                 if is_last(&page) {
                     return Ok(page);
                 }
-                entity.run(Command::Hold).await?
+                let id = entity.run(Command::Hold).await?;
+                self._guard = entity.retain_snapshot(id);
+                id
             }
         };
         self.snapshot = Some(moment);

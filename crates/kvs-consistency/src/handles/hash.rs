@@ -161,7 +161,7 @@ impl<V: Value> Hash<V> {
 
     /// Streams all fields with their values in no particular order, a page at a time.
     ///
-    /// On a cluster, the stream reads one snapshot; see [`Feed::all`](crate::Feed::all). In an embedded store, and with
+    /// The stream reads one snapshot; see [`Feed::all`](crate::Feed::all). With
     /// a session, each page is a snapshot, and each field that exists throughout appears once.
     pub fn all(&self) -> BoxStream<'static, (Vec<u8>, V)> {
         self.list(true, |(Bytes(field), value)| Ok((field, decode(value)?)))

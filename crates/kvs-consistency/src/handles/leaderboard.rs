@@ -2,13 +2,12 @@
 
 use std::marker::PhantomData;
 
-use futures_util::FutureExt;
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
-use kvs_core::entity::operation::Operation as _;
+use kvs_core::entity::operation::{Operation as _, PAGE_ITEMS_MAX};
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::{BoxStream, DbaError, Result, Value, stream};
-use kvs_sort::{LeaderboardCommand, LeaderboardError, Standing, board};
+use kvs_sort::{AROUND_MAX, LeaderboardCommand, LeaderboardError, Standing, board};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -154,10 +153,12 @@ where
         Ok(self.run(LeaderboardCommand::Rank { member }).await?)
     }
 
-    /// Returns the best `n` entries. On a cluster they come from one snapshot and `n` is at most 10,000; use
+    /// Returns the best `n` entries, from one snapshot. On a cluster `n` is at most 10,000; use
     /// [`standings`](Self::standings) for more.
     pub async fn top(&self, n: usize) -> Result<Vec<Standing<M>>> {
-        if let Some(board) = self.rows::<M>() {
+        if n > PAGE_ITEMS_MAX as usize
+            && let Some(board) = self.rows::<M>()
+        {
             match board.top(n).await {
                 Err(error) if is_declared(&error) => {}
                 top => return top,
@@ -203,7 +204,9 @@ where
     /// On a cluster `n` is at most [`AROUND_MAX`](crate::AROUND_MAX).
     pub async fn around(&self, member: &Q, n: usize) -> Result<Vec<Standing<M>>> {
         let member = OrderedBytes::new(member)?;
-        if let Some(board) = self.rows() {
+        if n > AROUND_MAX
+            && let Some(board) = self.rows()
+        {
             match board.around(&member, n).await {
                 Err(error) if is_declared(&error) => {}
                 entries => return entries?.into_iter().map(decode).collect(),
@@ -223,7 +226,7 @@ where
         entries.into_iter().next().map(decode).transpose()
     }
 
-    /// Streams all entries from the top, a page at a time. On a cluster, the stream reads one snapshot; see
+    /// Streams all entries from the top, a page at a time. The stream reads one snapshot; see
     /// [`Feed::all`](crate::Feed::all).
     pub fn standings(&self) -> BoxStream<'static, Standing<M>> {
         self.standings_from(1)
@@ -232,18 +235,6 @@ where
     /// Streams the entries starting at `rank`, a page at a time.
     pub fn standings_from(&self, rank: u64) -> BoxStream<'static, Standing<M>> {
         let entity = self.entity.clone();
-        let Some(board) = self.rows::<M>() else { return Self::queried(entity, rank) };
-        let standings = async move {
-            match board.len().await {
-                Err(error) if is_declared(&error) => Self::queried(entity, rank),
-                _ => board.standings_from(rank),
-            }
-        };
-        Box::pin(standings.flatten_stream())
-    }
-
-    /// Streams the entries starting at `rank`, with one query for each page.
-    fn queried(entity: Entity, rank: u64) -> BoxStream<'static, Standing<M>> {
         stream::lazy_pages((Cursor::From(rank), Paging::FIRST), move |(cursor, mut paging)| {
             let entity = entity.clone();
             Box::pin(async move {

@@ -74,8 +74,8 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> List<M> {
         convert_all(self.run(ListCommand::Range { first, last }).await?)
     }
 
-    /// Streams all elements from the front, in pages of up to 10,000. On a cluster, the stream reads one snapshot; see
-    /// [`Feed::all`](crate::Feed::all). In an embedded store, concurrent changes shift the later pages.
+    /// Streams all elements from the front, in pages of up to 10,000. The stream reads one snapshot; see
+    /// [`Feed::all`](crate::Feed::all).
     pub fn all(&self) -> BoxStream<'static, M>
     where
         M: Send + 'static,

@@ -81,7 +81,7 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> Set<M> {
         convert_all(self.run(SetCommand::Members).await?)
     }
 
-    /// Streams all members, a [page](Self::scan) at a time. On a cluster, the stream reads one snapshot; see
+    /// Streams all members, a [page](Self::scan) at a time. The stream reads one snapshot; see
     /// [`Feed::all`](crate::Feed::all).
     pub fn all(&self) -> BoxStream<'static, M>
     where

@@ -6,7 +6,6 @@ use std::ops::{Bound, RangeBounds};
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
-use kvs_core::entity::typed::ValueUse;
 use kvs_core::{BoxStream, Order, Result, Value, stream};
 use kvs_sort::{SortedCommand, SortedPage};
 use serde::Serialize;
@@ -154,7 +153,7 @@ where
 
     /// Streams all elements in ascending order, a page at a time.
     ///
-    /// On a cluster, the stream reads one snapshot; see [`Feed::all`](crate::Feed::all). In an embedded store, and with
+    /// The stream reads one snapshot; see [`Feed::all`](crate::Feed::all). With
     /// a session, each element that exists throughout appears once, and concurrently added or removed elements may
     /// appear.
     pub fn flatten(&self) -> BoxStream<'static, T> {
@@ -205,11 +204,6 @@ where
 
     fn list(&self, bounds: impl RangeBounds<T>, order: Order) -> BoxStream<'static, T> {
         let descending = order == Order::Descending;
-        if let Some(rows) = self.entity.checked_rows::<SortedCommand>(ValueUse::Members) {
-            let set = kvs_sort::SortedSet::new(rows, self.entity.name());
-            let set = set.with(self.entity.options().clone());
-            return if descending { set.range_descending(bounds) } else { set.range(bounds) };
-        }
         let entity = self.entity.clone();
         let first = ordered(bounds.start_bound())
             .and_then(|start| Ok((start, ordered(bounds.end_bound())?, Paging::FIRST)));

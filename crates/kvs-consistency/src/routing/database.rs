@@ -1,5 +1,6 @@
 //! The router of databases 1 to 15, which adds the database's prefix to names and removes it from replies.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -148,6 +149,10 @@ impl Entities for DatabaseView {
 
     fn env(&self) -> Option<&Env> {
         self.store.env()
+    }
+
+    fn retain_snapshot(&self, id: u64) -> Option<Arc<dyn Any + Send + Sync>> {
+        self.store.retain_snapshot(id)
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {

@@ -1,5 +1,6 @@
 //! The trait that routes commands to their entities.
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -112,14 +113,18 @@ pub trait Entities: Send + Sync + 'static {
         None
     }
 
-    /// Returns the committed rows of all entities, if they are in this process. Handles stream long lists directly from
-    /// them.
-    fn rows(&self) -> Option<Arc<dyn Dba>> {
+    /// Returns the clock and the random source of the store, if that is in this process.
+    fn env(&self) -> Option<&Env> {
         None
     }
 
-    /// Returns the clock by which commands read those [rows](Self::rows).
-    fn env(&self) -> Option<&Env> {
+    /// Returns the [guard](kvs_core::entity::capability::Snapshots::retain) of a pinned snapshot, if that is in this process.
+    fn retain_snapshot(&self, _id: u64) -> Option<Arc<dyn Any + Send + Sync>> {
+        None
+    }
+
+    /// Returns the committed rows of all entities, if they are in this process.
+    fn rows(&self) -> Option<Arc<dyn Dba>> {
         None
     }
 

@@ -1,5 +1,6 @@
 //! Routing for an embedded store.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -115,11 +116,15 @@ impl Entities for Local {
         self.store.change_logs().log_of(name)
     }
 
-    fn rows(&self) -> Option<Arc<dyn Dba>> {
-        Some(self.store.rows())
-    }
-
     fn env(&self) -> Option<&Env> {
         Some(&self.env)
+    }
+
+    fn retain_snapshot(&self, id: u64) -> Option<Arc<dyn Any + Send + Sync>> {
+        self.store.snapshots().retain(id)
+    }
+
+    fn rows(&self) -> Option<Arc<dyn Dba>> {
+        Some(self.store.rows())
     }
 }

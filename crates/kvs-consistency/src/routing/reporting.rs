@@ -6,6 +6,7 @@
 //! └──────┴─────────────┘
 //! ```
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -139,12 +140,16 @@ impl Entities for Reporting {
         self.inner.ledger(name)
     }
 
-    fn rows(&self) -> Option<Arc<dyn Dba>> {
-        self.inner.rows()
-    }
-
     fn env(&self) -> Option<&Env> {
         self.inner.env()
+    }
+
+    fn retain_snapshot(&self, id: u64) -> Option<Arc<dyn Any + Send + Sync>> {
+        self.inner.retain_snapshot(id)
+    }
+
+    fn rows(&self) -> Option<Arc<dyn Dba>> {
+        self.inner.rows()
     }
 }
 

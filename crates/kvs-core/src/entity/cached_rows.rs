@@ -6,6 +6,7 @@ use std::task::Poll;
 
 use async_trait::async_trait;
 
+use super::pins::{PinnedRows, Pins};
 use super::ranks::{CountedRows, Counts, CountsUpdate};
 use super::{Changes, HeaderCache, header};
 use crate::batch::Batch;
@@ -36,6 +37,7 @@ pub(super) struct CachedRows {
     headers: Arc<HeaderCache>,
     counts: Arc<Counts>,
     locks: Arc<Locks>,
+    pub(super) pins: Arc<Pins>,
     changes: Arc<Changes>,
     clock: Arc<dyn Clock>,
 }
@@ -45,7 +47,8 @@ impl CachedRows {
     pub(super) fn new(rows: Arc<dyn Dba>, locks: Arc<Locks>, clock: Arc<dyn Clock>) -> Self {
         let counts = Counts::new(Arc::default());
         let headers = Arc::new(HeaderCache::new(BYTES_MAX, LONGEST + SHAPES_BYTES_MAX));
-        Self { rows, headers, counts, locks, changes: Arc::default(), clock }
+        let pins = Arc::new(Pins::new(clock.clone()));
+        Self { rows, headers, counts, locks, pins, changes: Arc::default(), clock }
     }
 
     /// Returns a wrapper around the same rows that uses another clock.
@@ -58,6 +61,11 @@ impl CachedRows {
         Self { clock: Arc::new(ManualClock::new(now_ms)), ..self.clone() }
     }
 
+    /// Returns the rows as they were at the pin `id`.
+    pub(super) fn pinned(&self, id: u64) -> PinnedRows {
+        PinnedRows { rows: self.rows.clone(), pins: self.pins.clone(), id }
+    }
+
     /// Returns the cached header of `name`, unless it has expired.
     pub(super) fn cached_header(&self, name: &[u8]) -> Option<Vec<u8>> {
         header::unless_expired(self.headers.get(name)?, || self.clock.now_ms())
@@ -66,6 +74,7 @@ impl CachedRows {
     /// Writes to the entity `name`, whose lock the caller holds.
     pub(super) async fn write(&self, name: &Arc<[u8]>, writes: Batch) -> Result<()> {
         let header = header_in(&writes).map(|header| header.map(<[u8]>::to_vec));
+        self.pins.save(&*self.rows, name, &writes).await;
         let counting = self.counts.prepare(&*self.rows, name, &writes).await;
         let options = CallOptions::default();
         let mut writing = self.rows.write_with(name, writes, &options);
@@ -87,7 +96,7 @@ impl CachedRows {
 
     /// Like `write`, without waiting. Returns `None`, having written nothing, if that is not possible.
     pub(super) fn try_write_locked(&self, name: &[u8], writes: &Batch) -> Option<Result<()>> {
-        if self.counts.is_changed_by(name, writes) {
+        if self.counts.is_changed_by(name, writes) || self.pins.is_pinned(name) {
             return None;
         }
         let result = self.rows.try_write(name, writes)?;
@@ -109,6 +118,7 @@ impl CachedRows {
     pub(super) async fn write_all(&self, writes: Vec<(Arc<[u8]>, Batch)>) -> Result<()> {
         let mut countings = Vec::new();
         for (name, batch) in &writes {
+            self.pins.save(&*self.rows, name, batch).await;
             countings.extend(self.counts.prepare(&*self.rows, name, batch).await);
             self.headers.forget(name);
         }
@@ -122,6 +132,7 @@ impl CachedRows {
 
     /// Invalidates all caches after an external write.
     pub(super) fn forget(&self) {
+        self.pins.release_all();
         self.headers.forget_all();
         self.counts.forget();
         self.changes.notify_all();
@@ -174,18 +185,21 @@ impl Dba for CachedRows {
     }
 
     async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
+        self.pins.save_row(&*self.rows, key.partition(), key.clustering()).await;
         let put = self.rows.put_with(key, value, options).await;
         self.forget_one(key.partition());
         put
     }
 
     async fn delete_with(&self, key: &Key, options: &CallOptions) -> Result<()> {
+        self.pins.save_row(&*self.rows, key.partition(), key.clustering()).await;
         let deleted = self.rows.delete_with(key, options).await;
         self.forget_one(key.partition());
         deleted
     }
 
     async fn write_with(&self, name: &[u8], batch: Batch, options: &CallOptions) -> Result<()> {
+        self.pins.save(&*self.rows, name, &batch).await;
         let written = self.rows.write_with(name, batch, options).await;
         self.forget_one(name);
         written

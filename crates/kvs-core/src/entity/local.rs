@@ -16,13 +16,15 @@ use super::cached_rows::CachedRows;
 use super::changelog::{EmptyCache, SubscriberCache};
 use super::names::partition_names;
 use super::{
-    Begun, EntityStore, KeyCount, Names, Place, Survey, Turn, capability, changelog, history,
+    Begun, EntityStore, KeyCount, Names, Place, Survey, Turn, View, capability, changelog, header,
+    history,
 };
 use crate::batch::Batch;
 use crate::database::Database;
 use crate::dba::Dba;
 use crate::env::{Clock, SystemClock, uncancelled};
 use crate::error::{DbaError, Result};
+use crate::key::Key;
 use crate::key_events::KeyEvents;
 use crate::limits;
 use crate::lock::{Locks, within};
@@ -80,7 +82,9 @@ impl LocalEntities {
     /// Returns a guard to hold while writing to the rows directly, as a restore does. It pauses background deletion,
     /// and [invalidates](Self::forget) all caches when it is dropped.
     pub async fn loading(&self) -> Loading {
-        Loading { _exclusive: self.loads.clone().write_owned().await, entities: self.clone() }
+        let _exclusive = self.loads.clone().write_owned().await;
+        self.rows.pins.release_all();
+        Loading { _exclusive, entities: self.clone() }
     }
 
     /// Invalidates all caches and watches after an external write to the rows.
@@ -181,6 +185,10 @@ impl EntityStore for LocalEntities {
         Some(self)
     }
 
+    fn as_snapshots(&self) -> Option<&dyn capability::Snapshots> {
+        Some(self)
+    }
+
     fn as_catalog(&self) -> Option<&dyn capability::Catalog> {
         Some(self)
     }
@@ -242,6 +250,32 @@ impl capability::Transactions for LocalEntities {
 
     fn is_unchanged(&self, name: &[u8], number: u64) -> bool {
         self.watches.is_unchanged(name, number)
+    }
+}
+
+/// There are no views, because the lock is just as cheap.
+#[async_trait]
+impl capability::Snapshots for LocalEntities {
+    async fn view(&self, _: &[u8], _: &CallOptions) -> Result<Option<View>> {
+        Ok(None)
+    }
+
+    async fn header(&self, _: &[u8], _: &CallOptions) -> Result<Option<Option<Vec<u8>>>> {
+        Ok(None)
+    }
+
+    async fn pin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64> {
+        let _lock = self.locks.lock_with(&name, options).await?;
+        let header = self.rows.get(&Key::new(&*name, header::CLUSTERING)).await?;
+        Ok(self.rows.pins.pin(name, header))
+    }
+
+    fn pinned(&self, id: u64) -> Arc<dyn Dba> {
+        Arc::new(self.rows.pinned(id))
+    }
+
+    fn retain(&self, id: u64) -> Option<Arc<dyn Any + Send + Sync>> {
+        Some(Arc::new(self.rows.pins.retain(id)))
     }
 }
 

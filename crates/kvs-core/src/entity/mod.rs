@@ -58,6 +58,7 @@ mod local;
 pub(crate) mod names;
 pub mod operation;
 pub mod outbox;
+mod pins;
 pub(crate) mod ranks;
 pub(crate) mod recent_builds;
 pub(crate) mod remnant;

@@ -146,7 +146,11 @@ impl Operation for LeaderboardCommand {
     type Error = LeaderboardError;
 
     fn access(&self) -> Access {
-        if self.is_query() { Access::ReadRow } else { Access::Write }
+        match self {
+            Self::Score { .. } | Self::Len => Access::ReadRow,
+            _ if self.is_query() => Access::ReadSnapshot,
+            _ => Access::Write,
+        }
     }
 
     fn value_use(&self) -> Option<ValueUse> {

@@ -45,8 +45,7 @@ pub use write::MEMBERS_AT_ONCE_MAX;
 /// calls then fail with [`Decode`](kvs_core::DbaError::Decode). Every write is one atomic batch: after an error nothing
 /// has changed, or, if the [outcome](kvs_core::DbaError::outcome) is unknown, either all or nothing.
 ///
-/// Reads don't wait for writers. A read that takes several steps may see some concurrent changes and miss others, so a
-/// rank is off by at most their number.
+/// A query of ranks takes the writers' lock, and so reads one snapshot. The streams take no lock.
 ///
 /// ```
 /// use std::sync::Arc;

@@ -1,5 +1,6 @@
 //! Rank queries.
 
+use kvs_core::entity::{self, Held};
 use kvs_core::{BoxStream, DbaError, Order, Result, stream};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -36,10 +37,15 @@ where
     /// Costs a [rank](Self::rank) and two scans of `n` entries.
     pub async fn around(&self, member: &M, n: usize) -> Result<Vec<Standing<M>>> {
         let member = encode_member(member)?;
+        let (_lock, this) = self.locked().await?;
+        this.neighbours(&member, n).await
+    }
+
+    async fn neighbours(&self, member: &[u8], n: usize) -> Result<Vec<Standing<M>>> {
         for _ in 0..ATTEMPTS {
             let Some(state) = self.state().await? else { return Ok(Vec::new()) };
-            let Some(score) = self.stored(&state, &member).await? else { return Ok(Vec::new()) };
-            let (key, mut ranking) = (key(score, &member)?, state.ranking(&self.rows));
+            let Some(score) = self.stored(&state, member).await? else { return Ok(Vec::new()) };
+            let (key, mut ranking) = (key(score, member)?, state.ranking(&self.rows));
             let Some(before) = ranking.rank(&key).await? else { continue };
             let Some(above) = ranking.beyond(&key, Order::Descending, n).await? else { continue };
             let Some(below) = ranking.beyond(&key, Order::Ascending, n).await? else { continue };
@@ -52,21 +58,24 @@ where
 
     /// Returns the entry with this rank; `None` for rank 0 or beyond the end. Costs the same as [`rank`](Self::rank).
     pub async fn at(&self, rank: u64) -> Result<Option<Standing<M>>> {
-        let Some(key) = self.select(rank).await? else { return Ok(None) };
+        let (_lock, this) = self.locked().await?;
+        let Some(key) = this.select(rank).await? else { return Ok(None) };
         Standing::read(rank, &key).map(Some)
     }
 
     /// Returns the best `n` entries. Costs one small read and a scan of `n` entries. The result is held in memory, so
     /// use [`standings`](Self::standings) for a large `n`.
     pub async fn top(&self, n: usize) -> Result<Vec<Standing<M>>> {
-        Standing::read_all(1, self.after(&[], n).await?)
+        let (_lock, this) = self.locked().await?;
+        Standing::read_all(1, this.after(&[], n).await?)
     }
 
     /// Returns up to `n` entries below `line`, which doesn't have to exist any more. Their ranks continue from its
     /// rank. This supports stateless pagination, and costs a [rank](Self::rank) and a scan of `n` entries.
     pub async fn below(&self, line: &Standing<M>, n: usize) -> Result<Vec<Standing<M>>> {
         let line_key = key(line.score, &encode_member(&line.member)?)?;
-        Standing::read_all(line.rank.saturating_add(1), self.after(&line_key, n).await?)
+        let (_lock, this) = self.locked().await?;
+        Standing::read_all(line.rank.saturating_add(1), this.after(&line_key, n).await?)
     }
 
     /// Streams all entries from the top.
@@ -99,6 +108,18 @@ where
                 Ok((Standing::read_all(rank, keys)?, next))
             })
         })
+    }
+
+    /// Keeps writers out, if the store has locks. Returns the lock, and a handle whose reads don't try to take it again.
+    async fn locked(&self) -> Result<(Option<Held>, Self)> {
+        if self.rows.dba().is_shared() {
+            return Ok((None, self.clone()));
+        }
+        let lock = self.rows.lock().await?;
+        // Only the loading of cached counts takes the lock, and a buffer would hide that a bare store's entity has expired.
+        let is_counted = lock.is_some() && entity::ranks(self.rows.dba()).is_some();
+        let rows = if is_counted { self.rows.buffered().1 } else { self.rows.clone() };
+        Ok((lock, Self { rows, members: self.members }))
     }
 
     /// Returns the sort key of the entry with this rank.

@@ -231,7 +231,11 @@ impl Operation for TableCommand {
     type Error = TableError;
 
     fn access(&self) -> Access {
-        if self.is_query() { Access::ReadRow } else { Access::Write }
+        match self {
+            Self::Find(_) | Self::FindExact { .. } => Access::ReadSnapshot,
+            _ if self.is_query() => Access::ReadRow,
+            _ => Access::Write,
+        }
     }
 
     fn lifecycle(step: LifecycleStep) -> Option<Self> {

@@ -52,29 +52,20 @@ impl Match {
 }
 
 #[tokio::test]
-async fn a_rank_is_off_by_at_most_the_concurrent_changes() {
+async fn a_query_of_ranks_reads_one_snapshot() {
     let game = Match::begin().await;
     let exact = u64::from(MEMBERS / 2 + 1);
     let read = async {
-        let (mut beside_changes, mut inexact) = (0, 0);
-        for _ in 0..1_000 {
-            let before = game.changes();
-            let rank = game.board.rank(&ME).await.unwrap().unwrap();
-            let changes = game.changes() - before;
-            assert!(rank.abs_diff(exact) <= changes, "rank {rank} beside {changes} changes");
-            beside_changes += u64::from(changes > 0);
-            inexact += u64::from(rank != exact);
-
-            assert_eq!(game.board.at(exact).await.unwrap().unwrap().rank, exact);
-            let near = game.board.around(&ME, 2).await.unwrap();
-            assert!(near.iter().any(|line| line.member == ME));
+        let before = game.changes();
+        for _ in 0..300 {
+            assert_eq!(game.board.rank(&ME).await.unwrap(), Some(exact));
+            assert_eq!(game.board.at(exact).await.unwrap().unwrap().member, ME);
+            assert_eq!(game.board.around(&ME, 2).await.unwrap()[2].rank, exact);
         }
         game.over.store(true, Relaxed);
-        assert!(inexact < beside_changes / 2, "{inexact} of {beside_changes} were off");
-        assert!(beside_changes > 100, "{beside_changes} ranks were read beside changes");
+        assert!(game.changes() > before + 100, "the writer must run between the queries");
     };
     tokio::join!(game.play(), read);
-    assert_eq!(game.board.rank(&ME).await.unwrap(), Some(exact));
 }
 
 #[tokio::test]

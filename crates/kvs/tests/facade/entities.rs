@@ -213,3 +213,37 @@ async fn commands_that_never_wait_let_others_run_before_they_take_effect() {
     assert!(last < 10_000);
     assert_eq!(counter.get().await.unwrap(), Some(last));
 }
+
+#[tokio::test]
+async fn an_embedded_stream_reads_one_snapshot() {
+    let kvs = Kvs::memory();
+    let (board, set, feed) =
+        (kvs.leaderboard::<u32>("board"), kvs.sorted::<u32>("set"), kvs.feed::<u32>("feed"));
+    let table = kvs.table::<u32, serde_json::Value>("table", &kvs::Indexes::new()).await.unwrap();
+    for n in 0..600 {
+        board.set(&n, -f64::from(n)).await.unwrap();
+        set.insert(&n).await.unwrap();
+        feed.add(&(599 - n)).await.unwrap();
+        table.put(&n, &serde_json::json!({})).await.unwrap();
+    }
+    let mut streams = [
+        board.standings().map(|it| it.unwrap().member).boxed(),
+        set.flatten().map(Result::unwrap).boxed(),
+        feed.all(None).map(|it| it.unwrap().value).boxed(),
+        table.all().stream().map(|it| it.unwrap().key).boxed(),
+    ];
+    for stream in &mut streams {
+        assert_eq!(stream.next().await, Some(0));
+    }
+    // One member falls behind the reader, and another overtakes it.
+    board.set_all(&[(0, -1e6), (599, 1.0)]).await.unwrap();
+    set.remove(&599).await.unwrap();
+    feed.clear().await.unwrap();
+    feed.cleanup().await.unwrap();
+    table.delete(&599).await.unwrap();
+    for stream in streams {
+        assert_eq!(stream.collect::<Vec<_>>().await, Vec::from_iter(1..600));
+    }
+    assert_eq!(board.top(20_000).await.unwrap()[0].member, 599);
+    assert_eq!(board.around(&599, 20_000).await.unwrap().len(), 600);
+}

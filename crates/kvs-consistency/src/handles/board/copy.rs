@@ -20,7 +20,7 @@ where
     M: Serialize + DeserializeOwned + Send + Sync + 'static,
     S: Score,
 {
-    /// Streams all entries of the period, best first, a page at a time. On a cluster, the stream reads one snapshot; see
+    /// Streams all entries of the period, best first, a page at a time. The stream reads one snapshot; see
     /// [`Feed::all`](crate::Feed::all). [`restore`](Self::restore) has an example.
     pub fn entries(&self) -> BoxStream<'static, Entry<M, S>, BoardError> {
         let board = Self { entity: self.entity.clone().of_members::<M>(), ..self.clone() };

@@ -97,8 +97,7 @@ impl<T: Value> Feed<T> {
         Ok(ItemPage { items: items.collect::<Result<_>>()?, next })
     }
 
-    /// Streams the entries in `range`. On a cluster it reads one snapshot, as [`all`](Self::all) does. In an embedded
-    /// store, each page is a snapshot.
+    /// Streams the entries in `range`. It reads one snapshot, as [`all`](Self::all) does.
     pub fn items(&self, range: FeedRange) -> BoxStream<'static, FeedItem<T>> {
         let entity = self.entity.clone();
         stream::lazy_pages((range, Paging::FIRST), move |(range, mut paging)| {

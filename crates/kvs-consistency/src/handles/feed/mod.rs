@@ -9,7 +9,6 @@ use std::marker::PhantomData;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
-use kvs_core::entity::typed::ValueUse;
 use kvs_core::limits::at_most;
 use kvs_core::{BoxStream, Result, Value, stream};
 use kvs_feed::{Eid, Entry, FeedCommand, FeedEntry, FeedPage};
@@ -30,7 +29,7 @@ impl Executor {
 /// A feed of entries of type `T`, newest first. See [`kvs_feed`] for the data model.
 ///
 /// Writes to one feed are applied one at a time, in a single order, from any number of tasks. Writes to different feeds
-/// don't wait for each other. In an embedded store, point reads and streams take no lock.
+/// don't wait for each other. In an embedded store, point reads take no lock.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -97,14 +96,10 @@ impl<T: Value> Feed<T> {
     /// Streams all entries, newest first, starting at `from` or at the newest entry. It fetches pages of at most 1,024
     /// entries or 16 MiB.
     ///
-    /// On a cluster, the stream reads one snapshot. It fails, and must be restarted, if the feed's owner changes, if it
-    /// isn't read for a minute, or if concurrent writes replace more than 64 MiB. In an embedded store, and with a
-    /// session, it contains no entries that are added while it runs, and may contain some that are removed.
+    /// The stream reads one snapshot. It fails, and must be restarted, if concurrent writes replace more rows than fit in the
+    /// memory for snapshots. On a cluster it also fails if the feed's owner changes, or if it isn't read for a minute. With a
+    /// session or eventual consistency, it contains no entries that are added while it runs, and may contain some that are removed.
     pub fn all(&self, from: Option<Eid>) -> BoxStream<'static, Entry<T>> {
-        if let Some(rows) = self.entity.checked_rows::<FeedCommand>(ValueUse::Values) {
-            let feed = kvs_feed::Feed::new(rows, self.entity.name()).with_env(self.entity.env());
-            return feed.with(self.entity.options().clone()).all(from);
-        }
         let entity = self.entity.clone();
         stream::lazy_pages((from, Paging::FIRST), move |(from, mut paging)| {
             let entity = entity.clone();

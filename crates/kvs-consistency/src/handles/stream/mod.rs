@@ -90,7 +90,7 @@ impl<V: TryFrom<Vec<u8>, Error: Display>> XStream<V> {
         Ok(EntryPage { entries: typed(entries)?, next })
     }
 
-    /// Streams the entries with these ids, a page at a time. On a cluster, the stream reads one snapshot; see
+    /// Streams the entries with these ids, a page at a time. The stream reads one snapshot; see
     /// [`Feed::all`](crate::Feed::all).
     pub fn entries(
         &self,

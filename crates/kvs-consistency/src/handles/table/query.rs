@@ -145,8 +145,7 @@ where
 
     /// Streams the records, fetching pages of at most 1,024 records or 4 MiB.
     ///
-    /// On a cluster, the stream reads one snapshot; see [`Feed::all`](crate::Feed::all). In an embedded store, each
-    /// page is a snapshot.
+    /// The stream reads one snapshot; see [`Feed::all`](crate::Feed::all).
     pub fn stream(self) -> BoxStream<'static, TableRow<K, V>, TableError> {
         let Self { entity, find, or_digits, limit, .. } = self;
         let paging = limit.map_or(Paging::FIRST, Paging::of);
@@ -158,10 +157,7 @@ where
                 let query = Command::Table(TableCommand::find(find.clone(), or_digits));
                 let is_last =
                     |page: &FoundRecords| page.next.is_none() || page.records.len() >= left;
-                let page: FoundRecords = match entity.rows() {
-                    Some(_) => entity.run(query).await?,
-                    None => paging.read(&entity, query, is_last).await?,
-                };
+                let page: FoundRecords = paging.read(&entity, query, is_last).await?;
                 let more = left.saturating_sub(page.records.len());
                 let next = page.next.filter(|_| more > 0);
                 let next = next.map(|after| (Ok(find.after(after)), paging.longer(), more));

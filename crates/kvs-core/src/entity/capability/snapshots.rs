@@ -1,5 +1,6 @@
 //! Reads that take no lock.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -11,7 +12,7 @@ use crate::error::Result;
 use crate::options::CallOptions;
 
 /// Serves queries from a replica, without the entity's lock. Without it, queries run as commands, and a pinned snapshot
-/// shows the current rows. A store without replicas doesn't need it, because its lock is just as cheap.
+/// shows the current rows.
 #[async_trait]
 pub trait Snapshots: Send + Sync {
     /// Returns a snapshot of the entity `name`, for a query whose `options` allow session or eventual
@@ -45,4 +46,21 @@ pub trait Snapshots: Send + Sync {
 
     /// Returns the rows of a pinned snapshot. Reading them fails once it is released.
     fn pinned(&self, id: u64) -> Arc<dyn Dba>;
+
+    /// Returns a guard for a reader in this process, if the store supports that. The pinned snapshot then doesn't expire while
+    /// it is idle, and is released when the guard is dropped.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{CallOptions, EntityStore, RowKind, Scan, Store, entity::LocalEntities};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let store: &dyn EntityStore = &LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// let id = store.snapshots().pin(Arc::from(*b"cup"), &CallOptions::default()).await?;
+    /// drop(store.snapshots().retain(id));
+    /// assert!(store.snapshots().pinned(id).scan(b"cup", &Scan::all()).await.is_err());
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    fn retain(&self, _id: u64) -> Option<Arc<dyn Any + Send + Sync>> {
+        None
+    }
 }
