@@ -102,7 +102,9 @@ impl Connection {
     /// # Errors
     /// See [`ClientError`].
     pub async fn get(&self, key: &Key) -> Result<Option<Vec<u8>>> {
-        self.query(row(&mut cmd("RING.GET"), key, None), false).await
+        let mut request = cmd("RING.GET");
+        row(&mut request, key, None);
+        self.query(request.arg("RAW"), false).await
     }
 
     /// Sets the record `key`.
@@ -172,7 +174,7 @@ impl Connection {
     pub async fn scan(&self, partition: &[u8], scan: &Scan) -> Result<Page> {
         let (start, end) = scan.remaining().map_err(|error| self.strange(false, &error))?;
         let mut request = cmd("RING.SCAN");
-        request.arg(partition).arg("LIMIT").arg(scan.page_rows());
+        request.arg(partition).arg("RAW").arg("LIMIT").arg(scan.page_rows());
         match &start {
             Bound::Included(row) => request.arg("FROM").arg(row),
             Bound::Excluded(row) => request.arg("AFTER").arg(row),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::lifecycle::RowLayout;
+use kvs_core::entity::typed::{TypeCheck, ValueUse};
 use kvs_core::entity::{Rows, header};
 use kvs_core::env::{Clock, Env, SystemClock};
 use kvs_core::limits::at_most;
@@ -22,7 +23,8 @@ pub const ENTRIES_AT_ONCE_MAX: usize = 5_000;
 /// A feed of entries of type `T`, newest first.
 ///
 /// The handle is cheap and caches nothing. A feed that doesn't exist, or has expired, reads as empty. Every method
-/// fails with [`WrongType`](kvs_core::DbaError::WrongType) if the name belongs to an entity of another type. A name has
+/// fails with [`WrongType`](kvs_core::DbaError::WrongType) if the name belongs to an entity of another type, and with
+/// [`TypeMismatch`](kvs_core::DbaError::TypeMismatch) if `T` would misread the stored entries. A name has
 /// 1 to 1,024 bytes, and an entry at most 16 MiB including its key.
 pub struct Feed<T> {
     pub(crate) rows: Rows,
@@ -51,6 +53,8 @@ impl<T: Value> Feed<T> {
     /// Returns a handle to the feed `name` in `dba`. It keeps the format of the feed that it finds, and creates a feed in
     /// version 1 of the format, whose entries have no time.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
+        let dba =
+            TypeCheck::for_handle::<crate::FeedCommand>(dba, T::stored_shapes(), ValueUse::Values);
         Self { rows: Rows::new(dba, name.as_ref()), env: None, entries: PhantomData }
     }
 

@@ -5,14 +5,20 @@ use std::sync::Arc;
 use futures_util::TryStreamExt;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::{Context, Operation};
+use kvs_core::entity::typed;
 use kvs_core::env::{Env, Random};
 use kvs_core::{CallOptions, Dba, Key, RowKind, Scan, Store};
 use kvs_feed::{Eid, Feed, FeedCommand, Retention};
 
+/// Returns the rows, without the shapes that are wrapped around the header of any data type.
 async fn stored(dba: &dyn Dba) -> Vec<String> {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let rows: Vec<_> = dba.stream(b"name", Scan::all()).try_collect().await.unwrap();
-    rows.iter().map(|row| format!("{} = {}", hex(&row.clustering), hex(&row.value))).collect()
+    let show = |row: &kvs_core::Row| {
+        let header = typed::without_shapes(&row.value).filter(|_| row.clustering.is_empty());
+        format!("{} = {}", hex(&row.clustering), hex(header.as_ref().unwrap_or(&row.value)))
+    };
+    rows.iter().map(show).collect()
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Bulk loading of records.
 
+use kvs_core::codec::shaped;
 use kvs_core::{DbaError, Key, RowKind, Value};
 
 use crate::error::Result;
@@ -39,7 +40,7 @@ impl Kvs {
         let mut any_written = false;
         let (mut batch, mut bytes) = (Records::new(), 0);
         for (key, value) in records {
-            let value = value.to_bytes().map_err(|error| halfway(error, any_written))?;
+            let value = shaped::encode(value).map_err(|error| halfway(error, any_written))?;
             let is_full = batch.len() >= RECORDS_AT_ONCE || bytes + value.len() > BYTES_AT_ONCE;
             if is_full && !batch.is_empty() {
                 let full = std::mem::take(&mut batch);

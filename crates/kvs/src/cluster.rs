@@ -59,7 +59,7 @@
 //! use std::collections::BTreeSet;
 //! use std::sync::Arc;
 //! use kvs::cluster::Merge;
-//! use kvs::{ClusterConfig, Kvs, Value};
+//! use kvs::{ClusterConfig, Kvs, Value, shaped};
 //!
 //! type Cart = BTreeSet<String>;
 //! # let cart = |item: &str| Cart::from([item.to_owned()]);
@@ -71,7 +71,7 @@
 //! // Use the same resolver on all nodes. It gets the encoded siblings of any record.
 //! config.node.resolver = Arc::new(Merge::new(|_key, carts| {
 //!     let carts = carts.iter().filter_map(|cart| Cart::from_bytes(cart).ok());
-//!     carts.flatten().collect::<Cart>().to_bytes().unwrap_or_default()
+//!     shaped::encode(&carts.flatten().collect::<Cart>()).unwrap_or_default()
 //! }));
 //! let kvs = Kvs::cluster(config).await?;
 //!
@@ -96,6 +96,7 @@ use std::sync::Arc;
 
 use kvs_consistency::internal::CrossBucket;
 use kvs_consistency::{EntityHandler, Executor, NodeEntities, REGION};
+use kvs_core::codec::shaped;
 use kvs_core::env::Env;
 use kvs_core::memory::Pool;
 use kvs_core::store::Folder;
@@ -211,7 +212,7 @@ impl Kvs {
         let ring = self.ring("reading siblings")?;
         let read = ring.get_siblings(&key.into(), &CallOptions::default()).await?;
         let values =
-            read.values.iter().map(|value| T::from_bytes(value)).collect::<Result<_, _>>()?;
+            read.values.iter().map(|value| shaped::decode(value)).collect::<Result<_, _>>()?;
         Ok(Siblings { values, token: read.token })
     }
 
@@ -226,7 +227,7 @@ impl Kvs {
         value: &T,
         token: &CausalToken,
     ) -> Result<()> {
-        let (ring, value) = (self.ring("writing with a token")?, value.to_bytes()?);
+        let (ring, value) = (self.ring("writing with a token")?, shaped::encode(value)?);
         Ok(ring.put_with_token(&key.into(), value, token, &CallOptions::default()).await?)
     }
 

@@ -9,7 +9,7 @@ use futures_util::TryStreamExt;
 use kvs_consistency::{
     Board, Executor, Feed, Hash, Leaderboard, Register, SortedSet, Table, Transaction,
 };
-use kvs_core::codec::Record;
+use kvs_core::codec::{Record, shaped};
 use kvs_core::engine::Engine;
 use kvs_core::engine::memory::Memory;
 use kvs_core::entity::{EntityName, LocalEntities};
@@ -203,16 +203,12 @@ impl Kvs {
 
     /// Returns the record `key`, or `None` if it doesn't exist.
     ///
-    /// <div class="warning">
-    ///
-    /// A record doesn't store its type. Reading it as another type may return a wrong value without an error: `101u32` reads as
-    /// `-51i64`, and two swapped fields swap their values. Change a record's type only through [`Versioned`](crate::Versioned),
-    /// or use a [register](Self::register), which checks the type.
-    ///
-    /// </div>
+    /// A record stores the [shape](crate::Shapes) of its type. To change that type, use [`Versioned`](crate::Versioned). A
+    /// record that was written before 0.2.0 has no shape, so read it as the type that wrote it.
     ///
     /// # Errors
-    /// Fails with a decode error if the record has a newer schema version, or if its bytes aren't a valid `T`.
+    /// Fails with a decode error if `T` would misread the record, if the record has a newer schema version, or if its bytes
+    /// aren't a valid `T`.
     pub async fn get<T: Value>(&self, key: impl Into<Key>) -> Result<Option<T>> {
         self.get_with(key, &CallOptions::default()).await
     }
@@ -242,10 +238,10 @@ impl Kvs {
     ) -> Result<Option<T>> {
         self.check_records()?;
         let bytes = self.records.get_with(&key.into(), options).await?;
-        Ok(bytes.map(|bytes| T::from_bytes(&bytes)).transpose()?)
+        Ok(bytes.map(|bytes| shaped::decode(&bytes)).transpose()?)
     }
 
-    /// Sets the record `key`. The encoded value can be at most 16 MiB. Its type isn't stored; see [`get`](Self::get).
+    /// Sets the record `key`. The encoded value and the shape of its type can take 16 MiB together.
     ///
     /// # Errors
     /// Refuses a value that the default encoding could not decode again. Store such types as [`Json`](crate::Json).
@@ -294,7 +290,7 @@ impl Kvs {
         options: &CallOptions,
     ) -> Result<()> {
         self.check_records()?;
-        Ok(self.records.put_with(&key.into(), value.to_bytes()?, options).await?)
+        Ok(self.records.put_with(&key.into(), shaped::encode(value)?, options).await?)
     }
 
     /// Deletes the record `key`, if it exists.
@@ -337,7 +333,8 @@ impl Kvs {
         }
     }
 
-    /// Returns byte-level access to the records, for batches and partition scans.
+    /// Returns byte-level access to the records, for batches and partition scans. [`shaped`] converts values as
+    /// [`put`](Self::put) and [`get`](Self::get) do.
     pub fn records(&self) -> Arc<dyn Dba> {
         if self.selected_database().is_zero() { self.records.clone() } else { Arc::new(NoRecords) }
     }

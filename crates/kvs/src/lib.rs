@@ -152,7 +152,7 @@ pub use kvs_consistency::{
 };
 pub use kvs_consistency::{ConsumerGroup, XStream, type_names};
 pub use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
-pub use kvs_core::codec::{Encoded, Initial, Json, JsonRecord, Raw, Record, Shapes};
+pub use kvs_core::codec::{Encoded, Initial, Json, JsonRecord, Raw, Record, Shapes, shaped};
 pub use kvs_core::entity::EntityName;
 pub use kvs_core::env;
 pub use kvs_core::file::{self, FileError, FileInfo, Files};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvs_core::codec::Encoded;
+use kvs_core::codec::{Encoded, Raw, shaped};
 use kvs_core::stream;
 
 use crate::error::Result;
@@ -31,6 +31,7 @@ impl Kvs {
         while let Some(key) = stream::next(&mut keys).await.transpose()? {
             // The record may have been deleted since its key was listed.
             if let Some(value) = records.get(&key).await? {
+                let Raw(value) = shaped::decode(&value)?;
                 *versions.entry(Encoded(value).version()).or_default() += 1;
             }
         }

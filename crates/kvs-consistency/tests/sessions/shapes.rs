@@ -216,7 +216,7 @@ async fn shapes_follow_an_entity_through_transactions_and_dumps() {
 async fn data_without_a_shape_gets_none() {
     let cluster = Cluster::new(3).await;
     let plain = Arc::new(Store::memory().rows(RowKind::Entity));
-    kvs_feed::Feed::new(plain.clone(), "old").add(&SCORE).await.unwrap();
+    kvs_feed::Feed::new(plain.clone(), "old").add(&Encoded::new(&SCORE).unwrap()).await.unwrap();
     cluster.restore("old", plain).await;
     let kvs = cluster.entities(0);
     for name in ["old", "new"] {

@@ -81,6 +81,7 @@ impl Value for Encoded {
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self> {
+        let bytes = super::shaped::checked::<Self>(bytes)?;
         match Self::problem(bytes) {
             None => Ok(Self(bytes.to_vec())),
             Some(problem) => Err(DbaError::decode("encoded value", problem)),

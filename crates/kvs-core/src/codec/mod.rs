@@ -11,7 +11,7 @@
 //! Every `serde` type is a [`Value`] with version 1. A type whose shape changes over time implements [`Schema`] and is
 //! stored as [`Versioned`], which migrates old values when they are read. A type that needs a self-describing format is
 //! stored as [`Json`]. [`ordered`] is an order-preserving encoding for keys. [`Encoded`] carries values of unknown
-//! type, and tables store [records](Record). [`Shapes`] describe a stored type.
+//! type, and tables store [records](Record). [`Shapes`] describe a stored type, and a plain record is [`shaped`].
 
 mod encoded;
 mod json;
@@ -19,6 +19,7 @@ pub mod ordered;
 mod record;
 mod round_trip;
 mod shape;
+pub mod shaped;
 mod structure;
 mod versioned;
 mod writer;
@@ -60,7 +61,8 @@ pub trait Value: Sized + Send + Sync + 'static {
     /// Appends the encoded value to `out`.
     fn encode_into(&self, out: &mut Vec<u8>) -> Result<()>;
 
-    /// Decodes a value. Fails on an unknown tag, a newer version, and missing or trailing bytes.
+    /// Decodes a value. Fails on an unknown tag, a newer version, and missing or trailing bytes. The implementations of kvs also
+    /// accept and check a value [with a shape](shaped).
     fn from_bytes(bytes: &[u8]) -> Result<Self>;
 
     /// Encodes the value.
@@ -89,7 +91,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Value for T {
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self> {
-        let (version, body) = split_version::<T>(bytes)?;
+        let (version, body) = split_version::<T>(shaped::checked::<T>(bytes)?)?;
         if version != FIRST_VERSION {
             return Err(newer::<T>(version, FIRST_VERSION));
         }

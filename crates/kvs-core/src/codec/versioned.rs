@@ -101,6 +101,7 @@ impl<T: Schema> Value for Versioned<T> {
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self> {
+        let bytes = super::shaped::checked::<Self>(bytes)?;
         let (version, body) = super::split_version::<T>(bytes)?;
         let is_unrecorded = bytes.get(1..).is_some_and(|rest| rest.starts_with(UNRECORDED_VERSION));
         let at_least = if is_unrecorded { FIRST_VERSION + 1 } else { version };

@@ -28,6 +28,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 
 use super::header;
+use super::operation::Operation;
 use crate::batch::Batch;
 use crate::codec::Shapes;
 use crate::dba::Dba;
@@ -149,7 +150,19 @@ impl TypeCheck {
 
     /// Returns `rows` with this check applied to the header, for a command on one entity.
     pub fn guard(self, rows: Arc<dyn Dba>) -> Arc<dyn Dba> {
-        Arc::new(CheckedRows { rows, check: self, seen: Mutex::default() })
+        Arc::new(CheckedRows { rows, check: self, seen: Mutex::default(), is_handle: false })
+    }
+
+    /// Returns `rows` with a check for the type with these `shapes`, for a handle that runs any number of calls on one entity of
+    /// the data type `O`. A type without shapes isn't checked.
+    pub fn for_handle<O: Operation>(
+        rows: Arc<dyn Dba>,
+        shapes: Option<Shapes>,
+        usage: ValueUse,
+    ) -> Arc<dyn Dba> {
+        let Some(shapes) = shapes else { return rows };
+        let check = Self { claim: Some(Claim::of(&shapes)), usage, is_empty: O::is_empty_header };
+        Arc::new(CheckedRows { rows, check, seen: Mutex::default(), is_handle: true })
     }
 }
 
@@ -186,6 +199,8 @@ struct CheckedRows {
     rows: Arc<dyn Dba>,
     check: TypeCheck,
     seen: Mutex<Seen>,
+    /// Whether calls may overlap. The last read may then not be the writer's, so the header that it found is never written back.
+    is_handle: bool,
 }
 
 /// What the last read of the header found. Every command reads the header before it writes.
@@ -206,9 +221,13 @@ impl CheckedRows {
         row: Option<Vec<u8>>,
     ) -> Result<Option<Vec<u8>>> {
         if *clustering == header::CLUSTERING {
-            let shapes = self.check.verify(name, row.as_deref())?.map(Cow::into_owned);
-            let outdated =
-                row.as_ref().filter(|it| typed::shapes(it) != shapes.as_deref()).cloned();
+            let now_ms = self.is_handle.then(|| self.rows.unchecked_ttl_now_ms()).flatten();
+            let live = now_ms.map(|now_ms| header::unless_expired(row.clone(), || now_ms));
+            let shapes = self.check.verify(name, live.as_ref().unwrap_or(&row).as_deref())?;
+            let shapes = shapes.map(Cow::into_owned);
+            let is_outdated =
+                |it: &&Vec<u8>| !self.is_handle && typed::shapes(it) != shapes.as_deref();
+            let outdated = row.as_ref().filter(is_outdated).cloned();
             *self.seen.lock() = Seen { shapes, outdated };
         }
         Ok(row)

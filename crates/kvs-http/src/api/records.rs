@@ -1,19 +1,27 @@
-//! `/v1/records`: get, put and delete of quorum-replicated records.
+//! `/v1/records`: plain records, and their siblings.
 
 use std::time::Duration;
 
-use kvs::cluster::{LastWriteWins, Resolved, Resolver};
-use kvs::{CallOptions, DbaError, Key, Kvs, Value as _};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kvs::cluster::{CausalToken, LastWriteWins, Resolved, Resolver};
+use kvs::{CallOptions, DbaError, Key, Kvs, Value as _, shaped};
 use kvs_frontend::parse::period::Period;
-use kvs_frontend::types::limits;
+use kvs_frontend::types::{limits, record, siblings};
+use serde::Serialize;
+use utoipa::ToSchema;
 
 use crate::request::{FullBody, Parameters, Path, Store};
-use crate::response::{ApiError, ApiResult, Expiring, NoContent, StoredValue};
+use crate::response::{ApiError, ApiResult, Expiring, Json, NoContent, StoredValue};
 use crate::route::{Parameter, Route};
 
 const TYPED: Parameter = Parameter::flag(
     "typed",
     "the value is a typed string, as stored by `kvs put` and applications; otherwise plain bytes",
+);
+const CAUSAL_TOKEN: Parameter = Parameter::string(
+    "causal_token",
+    "the token from reading the siblings; only those values are replaced, and later ones remain",
 );
 
 /// Returns a record.
@@ -22,15 +30,77 @@ async fn get(
     Path(key): Path<String>,
     mut parameters: Parameters,
 ) -> ApiResult<Expiring> {
-    let is_typed = parameters.flag("typed")?;
+    let (is_typed, is_raw) = (parameters.flag("typed")?, parameters.flag("raw")?);
     let (found, ttl) = read(&kvs, &Key::from(&*key)).await?;
     let value = found.ok_or_else(|| ApiError::not_found(format!("there is no record {key:?}")))?;
     let value = if is_typed {
         StoredValue::Text(String::from_bytes(&value).map_err(ApiError::reading("record", &key))?)
+    } else if !is_raw && let Some(text) = record::text(&value)? {
+        StoredValue::Text(text)
     } else {
         StoredValue::Bytes(value)
     };
     Ok(Expiring(value, ttl))
+}
+
+/// The concurrent values of a plain record.
+#[derive(Serialize, ToSchema)]
+struct RecordSiblings {
+    /// Pass it to the write that replaces these values.
+    causal_token: String,
+    /// Empty if the record doesn't exist, and more than one after concurrent writes.
+    siblings: Vec<RecordSibling>,
+}
+
+/// One value of a plain record.
+#[derive(Serialize, ToSchema)]
+struct RecordSibling {
+    /// `text` or `base64` for plain bytes, `typed` for a typed string, and `json` for another Rust type.
+    encoding: &'static str,
+    value: String,
+}
+
+impl RecordSibling {
+    fn of(bytes: Vec<u8>) -> Result<Self, DbaError> {
+        let (encoding, value) = match shaped::split(&bytes) {
+            Some((shapes, _)) => {
+                let encoding = if shapes.is_text() { "typed" } else { "json" };
+                (encoding, record::text(&bytes)?.unwrap_or_default())
+            }
+            None => match String::from_utf8(bytes) {
+                Ok(text) => ("text", text),
+                Err(binary) => ("base64", STANDARD.encode(binary.as_bytes())),
+            },
+        };
+        Ok(Self { encoding, value })
+    }
+}
+
+/// Returns all concurrent values of a record.
+async fn get_siblings(
+    Store(kvs): Store,
+    Path(key): Path<String>,
+    mut parameters: Parameters,
+) -> ApiResult<Json<RecordSiblings>> {
+    let (is_typed, options) = (parameters.flag("typed")?, CallOptions::default());
+    let read = siblings::ring(&kvs)?.get_siblings(&Key::from(&*key), &options).await?;
+    let sibling = |bytes: Vec<u8>| -> ApiResult<RecordSibling> {
+        if !is_typed {
+            return Ok(RecordSibling::of(bytes)?);
+        }
+        let value = String::from_bytes(&bytes).map_err(ApiError::reading("record", &key))?;
+        Ok(RecordSibling { encoding: "typed", value })
+    };
+    Ok(Json(RecordSiblings {
+        causal_token: siblings::token_text(&read.token),
+        siblings: read.values.into_iter().map(sibling).collect::<ApiResult<_>>()?,
+    }))
+}
+
+fn causal_token(key: &Key, parameters: &mut Parameters) -> ApiResult<Option<CausalToken>> {
+    let token = parameters.take("causal_token");
+    let token = token.map(|text| siblings::parse_token(key, text.as_bytes()));
+    token.transpose().map_err(ApiError::bad_request)
 }
 
 /// Reads a record's value, if it exists, and its remaining TTL, if it has one.
@@ -62,19 +132,31 @@ async fn put(
 ) -> ApiResult<NoContent> {
     let (is_typed, ttl) = (parameters.flag("typed")?, parameters.parse::<Period>("for")?);
     let length = body.0.len();
-    let value = if is_typed { body.text("the value")?.to_bytes()? } else { body.0.into() };
+    let value = if is_typed { shaped::encode(&body.text("the value")?)? } else { body.0.into() };
     let options = match ttl {
         Some(Period(time)) => CallOptions::default().lasting(time),
         None => CallOptions::default(),
     };
-    let put = kvs.records().put_with(&Key::from(&*key), value, &options).await;
+    let key = Key::from(&*key);
+    let put = match causal_token(&key, &mut parameters)? {
+        Some(token) => siblings::ring(&kvs)?.put_with_token(&key, value, &token, &options).await,
+        None => kvs.records().put_with(&key, value, &options).await,
+    };
     put.map_err(limits::for_string(length))?;
     Ok(NoContent)
 }
 
 /// Deletes a record if it exists.
-async fn delete(Store(kvs): Store, Path(key): Path<String>) -> ApiResult<NoContent> {
-    kvs.records().delete(&Key::from(&*key)).await?;
+async fn delete(
+    Store(kvs): Store,
+    Path(key): Path<String>,
+    mut parameters: Parameters,
+) -> ApiResult<NoContent> {
+    let (key, options) = (Key::from(&*key), CallOptions::default());
+    match causal_token(&key, &mut parameters)? {
+        Some(token) => siblings::ring(&kvs)?.delete_with_token(&key, &token, &options).await?,
+        None => kvs.records().delete(&key).await?,
+    }
     Ok(NoContent)
 }
 
@@ -83,18 +165,26 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::put("/v1/records/{key}", "put_record", "Sets a record", put)
             .small()
-            .with(&[TYPED, Parameter::TTL])
+            .with(&[TYPED, Parameter::TTL, CAUSAL_TOKEN])
             .example_url("/v1/records/greeting")
             .example_body("hello"),
         Route::get(
             "/v1/records/{key}",
             "get_record",
-            "Returns a record; the kvs-expires-in header has its TTL in seconds, if any",
+            "Returns a record, and decodes a Rust type; the kvs-expires-in header has its TTL in seconds, if any",
             get,
         )
-        .with(&[TYPED])
+        .with(&[TYPED, Parameter::flag("raw", "returns the stored bytes, also of a Rust type")])
         .example_url("/v1/records/greeting")
         .example_response(200, "hello"),
+        Route::get(
+            "/v1/records/{key}/siblings",
+            "get_record_siblings",
+            "Returns all concurrent values of a record, and a token for replacing them",
+            get_siblings,
+        )
+        .with(&[TYPED])
+        .example_url("/v1/records/greeting/siblings"),
         Route::delete(
             "/v1/records/{key}",
             "delete_record",
@@ -102,6 +192,7 @@ pub(crate) fn routes() -> Vec<Route> {
             delete,
         )
         .small()
+        .with(&[CAUSAL_TOKEN])
         .example_url("/v1/records/greeting"),
     ]
 }

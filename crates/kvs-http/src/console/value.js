@@ -1,6 +1,6 @@
 // The editor for a string or a record. Binary values are shown read-only.
 
-import { getValue, orNull, path, put } from "./api.js";
+import { get, getValue, orNull, path, put } from "./api.js";
 import { button, field, make, quiet } from "./dom.js";
 
 /** The size limit for editing, in bytes. Browsers take seconds to lay out a longer string. */
@@ -29,6 +29,12 @@ function preview(all, text, is_rendered) {
     make("pre", {}, shown, all.length > PREVIEW_BYTES ? " …" : "")];
 }
 
+/** Shows the values that concurrent writes have left. */
+function conflict(siblings) {
+  return [make("p", {}, `Concurrent writes have left ${siblings.length} values. Reads return the one above, and saving replaces them all.`),
+    ...siblings.map(({ value }) => make("pre", {}, value.slice(0, PREVIEW_BYTES), value.length > PREVIEW_BYTES ? " …" : ""))];
+}
+
 /** Creates an editor for a value. `kind` is "string" or "record". */
 function editor(kind, name, found, is_writable, then) {
   const at = url(kind, name);
@@ -41,21 +47,23 @@ function editor(kind, name, found, is_writable, then) {
   // A textarea normalizes line endings to LF, so restore them on save.
   const end = text?.includes("\r\n") ? "\r\n" : "\n";
   const value = () => input.value.replaceAll("\n", end);
-  // The node sends a string as text only if it has rendered a Rust type, which saving the text would replace.
-  const is_rendered = kind === "string" && found.is_text;
+  // The node sends plain bytes as text only if it has rendered a Rust type, which saving the text would replace.
+  const is_rendered = found.is_text && !found.is_typed;
   const is_editable = !is_rendered && text !== null && all.length <= EDIT_BYTES_MAX && value() === text;
 
   const save = button("Save", async () => {
     const left = expires_at && Math.round((expires_at - Date.now()) / 1000);
     if (left !== null && left < 1) throw new Error("The value has expired. Look up the key again to create a new one.");
     const ttl = kind === "string" ? ["keep_expiry"] : left ? [`for=${left}s`] : [];
-    await put(`${at}?${[...typed, ...ttl].join("&")}`, value());
+    const token = found.causal_token ? [`causal_token=${found.causal_token}`] : [];
+    await put(`${at}?${[...typed, ...ttl, ...token].join("&")}`, value());
     await then();
   }, { class: "main", disabled: true, title: expires_at ? "Saving keeps the TTL" : undefined });
   input.oninput = () => { save.disabled = value() === text; };
 
   return [
     is_editable ? field(`Value of the ${kind}`, input) : preview(all, text, is_rendered),
+    ...(found.siblings?.length > 1 ? conflict(found.siblings) : []),
     make("div", { class: "row" }, is_editable ? save : make("a", { href: `${at}?${typed}`, download: name }, "Download")),
   ];
 }
@@ -63,12 +71,14 @@ function editor(kind, name, found, is_writable, then) {
 /** Reads a string or record, and returns its editor. */
 export async function value(kind, name, is_writable, then) {
   const at = url(kind, name);
-  let found;
+  let found, versions;
   if (kind === "record") {
+    // The token is read first, so that saving never replaces a value that wasn't shown.
+    versions = await get(`${at}/siblings`);
     // Try the typed string encoding that applications use, then fall back to raw bytes.
     found = await orNull(getValue(`${at}?typed`)).catch((error) => error.status === 400 ? undefined : Promise.reject(error));
     if (found) found.is_typed = true;
   }
   if (found === undefined) found = await orNull(getValue(at));
-  return found ? editor(kind, name, found, is_writable, then) : quiet(`The ${kind} no longer exists.`);
+  return found ? editor(kind, name, { ...found, ...versions }, is_writable, then) : quiet(`The ${kind} no longer exists.`);
 }

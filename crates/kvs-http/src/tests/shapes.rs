@@ -33,3 +33,42 @@ async fn typed_entities_are_json() {
     kvs.register("best").set(&vec![1_u32, 300]).await.unwrap();
     assert_eq!(send("get", "/v1/registers/best", "").await, (200, json!([1, 300])));
 }
+
+#[tokio::test]
+async fn a_typed_record_is_decoded() {
+    let (_directory, kvs) = cluster().await;
+    let at = serve(app(&kvs), None);
+    kvs.put("text", &"online".to_owned()).await.unwrap();
+    kvs.put("pair", &(3_u8, 0_u8)).await.unwrap();
+    for (url, expected) in [("text", "online"), ("text?typed", "online"), ("pair", "[3,0]")] {
+        assert_eq!(ask(&at, "get", &format!("/v1/records/{url}"), "", "").await.2, expected);
+    }
+    assert_eq!(ask(&at, "get", "/v1/records/pair?typed", "", "").await.0, 400);
+}
+
+#[tokio::test]
+async fn a_write_with_a_causal_token_keeps_concurrent_values() {
+    let (_directory, kvs) = cluster().await;
+    let at = serve(app(&kvs), None);
+    let read = async || {
+        let (_, found) = ask_json(&at, "get", "/v1/records/cart/siblings", "").await;
+        let token = found["causal_token"].as_str().unwrap();
+        (format!("/v1/records/cart?causal_token={token}"), found["siblings"].clone())
+    };
+    let (url, _) = read().await;
+    kvs.put("cart", &"milk".to_owned()).await.unwrap();
+    assert_eq!(ask(&at, "put", &url, "", "eggs").await.0, 204);
+    assert_eq!(ask(&at, "delete", &url, "", "").await.0, 204);
+    assert_eq!(ask(&at, "put", &url.replace("cart", "other"), "", "eggs").await.0, 400);
+    let both =
+        json!([{ "encoding": "typed", "value": "milk" }, { "encoding": "text", "value": "eggs" }]);
+    assert_eq!(read().await.1, both);
+
+    assert_eq!(ask(&at, "put", &url, "", "ham").await.0, 204);
+    let (_, all) = read().await;
+    assert_eq!(ask(&at, "put", "/v1/keys/entry/ttl?key=cart&record&for=1h", "", "").await.0, 204);
+    let (url, after_ttl) = read().await;
+    assert_eq!(after_ttl, all);
+    assert_eq!(ask(&at, "put", &url, "", "omelette").await.0, 204);
+    assert_eq!(read().await.1, json!([{ "encoding": "text", "value": "omelette" }]));
+}

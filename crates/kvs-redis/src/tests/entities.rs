@@ -454,3 +454,28 @@ async fn an_addition_that_a_score_would_lose_is_refused() {
     assert_errors(redis, &["LEADERBOARD.ADD cup ann 1"], "new score needs is 16, the limit is 15")
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_are_decoded_and_have_siblings() {
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = node_in(directory.path()).await;
+    let listening = start(entity_server(kvs.clone())).await;
+    let run = async |request: &str| {
+        let request = format!("{request}\r\n");
+        Raw::connect(&listening).await.replies_to(&request).await.replace("\r\n", " ")
+    };
+    let nothing = run("RING.SIBLINGS k").await;
+    let token = nothing.split(' ').nth(2).unwrap();
+
+    let remote = typed_client(&listening).await;
+    remote.put("k", &(3_u8, 0_u8)).await.unwrap();
+    assert_eq!(remote.get("k").await.unwrap(), Some((3_u8, 0_u8)));
+    assert!(run("RING.GET k").await.starts_with("$5 [3,0] "));
+    assert!(run("RING.SCAN k").await.contains("$5 [3,0] "));
+
+    assert!(run(&format!("RING.PUT k new EX 60 TOKEN {token}")).await.starts_with("+OK"));
+    assert!(run(&format!("RING.DELETE k TOKEN {token}")).await.starts_with("+OK"));
+    assert!(run(&format!("RING.DELETE other TOKEN {token}")).await.starts_with("-ERR the causal"));
+    assert!(run("RING.SIBLINGS k").await.contains("*2 $5 [3,0] $3 new "));
+    kvs.shutdown().await;
+}

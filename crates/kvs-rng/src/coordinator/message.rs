@@ -16,7 +16,7 @@ use crate::bucket_store::Cursor;
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::replica::{EncodedItem, Item, Write};
-use crate::version::{VersionVector, Versions};
+use crate::version::{Timestamp, VersionVector, Versions};
 
 /// Versions a write and replicates it.
 pub const WRITE: u16 = 0x0201;
@@ -157,6 +157,7 @@ pub(super) struct RowMessage {
     value: Option<Bytes>,
     expires_at_ms: Option<u64>,
     seen: Option<VersionVector>,
+    timestamp: Option<Timestamp>,
 }
 
 impl From<&Write> for RowMessage {
@@ -166,6 +167,7 @@ impl From<&Write> for RowMessage {
             value: write.value.clone().map(Bytes),
             expires_at_ms: write.expires_at_ms,
             seen: write.seen.clone(),
+            timestamp: write.timestamp,
         }
     }
 }
@@ -177,6 +179,7 @@ impl From<RowMessage> for Write {
             value: row.value.map(|value| value.0),
             expires_at_ms: row.expires_at_ms,
             seen: row.seen,
+            timestamp: row.timestamp,
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::{Coordinator, RingState};
 use crate::replica::Write;
-use crate::version::{CausalToken, Read, Resolver};
+use crate::version::{CausalToken, Read, Resolver, Sibling};
 
 /// The ring as a [`Dba`]. A [`Resolver`] reduces each key's siblings to one value. Clones share state.
 ///
@@ -64,6 +64,27 @@ impl Ring {
         options: &CallOptions,
     ) -> Result<()> {
         self.write_with_token(key, Write::delete(key.clustering()), token, options).await
+    }
+
+    /// Gives a row the TTL in `options`, or removes its TTL. Returns `false` if the row doesn't exist.
+    ///
+    /// A TTL is part of a version, so each value is written again. It keeps its timestamp and supersedes only what was read, so a
+    /// concurrent write still wins.
+    #[boxed]
+    pub async fn set_ttl(&self, key: &Key, options: &CallOptions) -> Result<bool> {
+        let versions = self.coordinator.read(key, options).await?;
+        let now_ms = self.now_ms();
+        if self.resolver.resolve(key, versions.siblings(), now_ms).value().is_none() {
+            return Ok(false);
+        }
+        let repeat = |sibling: &Sibling| Write {
+            seen: Some(versions.context().clone()),
+            timestamp: Some(sibling.timestamp),
+            ..self.put_write(key.clustering(), sibling.value.clone().unwrap_or_default(), options)
+        };
+        let writes = versions.live(now_ms).map(repeat).collect();
+        self.coordinator.write(key.partition(), writes, options).await?;
+        Ok(true)
     }
 
     /// Returns a page of all records starting at `place`, ordered by bucket, then key.

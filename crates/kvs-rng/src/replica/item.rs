@@ -2,7 +2,7 @@
 
 use kvs_core::Key;
 
-use crate::version::{VersionVector, Versions};
+use crate::version::{Timestamp, VersionVector, Versions};
 
 /// A replica's full state for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +33,8 @@ pub struct Write {
     pub expires_at_ms: Option<u64>,
     /// The versions that the client read, which this write supersedes. `None` supersedes all of the replica's versions.
     pub seen: Option<VersionVector>,
+    /// The timestamp of the version that this write repeats, so that it doesn't win against later ones. `None` for a new value.
+    pub timestamp: Option<Timestamp>,
 }
 
 impl Write {
@@ -43,6 +45,7 @@ impl Write {
             value: Some(value.into()),
             expires_at_ms: None,
             seen: None,
+            timestamp: None,
         }
     }
 

@@ -239,6 +239,7 @@ impl Inner {
         let dots = self.dots.take(writes.len()).await.map_err(ReplicaError::NotBegun)?;
         for ((write, index), dot) in writes.into_iter().zip(indices).zip(dots) {
             let Some(change) = changes.get_mut(index) else { continue };
+            let timestamp = write.timestamp.unwrap_or(timestamp);
             let Write { value, expires_at_ms, seen, .. } = write;
             let sibling = Sibling { dot, timestamp, expires_at_ms, value };
             match change.item.versions.write(sibling, seen.as_ref()) {

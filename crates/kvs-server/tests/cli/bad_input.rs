@@ -88,7 +88,7 @@ fn values_over_the_limit() {
         refused.failed(1, "value length in bytes is 16777216, the limit is 16777");
     }
     store.play(UNCHANGED);
-    store.run_with(&["put", "large", "-"], &over[16..]).done();
+    store.run_with(&["put", "large", "-"], &over[31..]).done();
     // The limit stated in the help.
     let fits = &over[..16_383 << 10];
     store.run_with(&["feed", "add", "large-feed", "-"], fits).done();

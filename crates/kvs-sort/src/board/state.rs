@@ -1,5 +1,6 @@
 //! A board's header, its row keys, and the rollover of its periods.
 
+use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::operation::OperationError;
 use kvs_core::entity::outbox::Outgoing;
 use kvs_core::entity::{Collection, CollectionState, Rows, lifecycle};
@@ -188,7 +189,7 @@ impl<'a> Board<'a> {
         }
         let now_ms = confirmed_now_ms(clock, "declare")?;
         if rows.header().await?.is_some() {
-            if !Leaderboard::<()>::new(rows.buffered().0, rows.name()).is_empty().await? {
+            if !Leaderboard::<OrderedBytes>::new(rows.buffered().0, rows.name()).is_empty().await? {
                 return Err(BoardRefusal::HasMembers.into());
             }
             lifecycle::delete(rows).await?;

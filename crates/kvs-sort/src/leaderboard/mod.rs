@@ -12,7 +12,9 @@ mod write;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use kvs_core::codec::Shapes;
 use kvs_core::entity::lifecycle::{RowLayout, prefix_range};
+use kvs_core::entity::typed::{TypeCheck, ValueUse};
 use kvs_core::env::Random;
 use kvs_core::{CallOptions, Dba, Result, Value, Versioned};
 use serde::Serialize;
@@ -35,8 +37,8 @@ pub use write::MEMBERS_AT_ONCE_MAX;
 /// sorts ties in descending order). -0 counts as 0.
 ///
 /// The handle is cheap and caches nothing. A leaderboard that doesn't exist, or has expired, reads as empty. Every
-/// method fails with [`WrongType`](kvs_core::DbaError::WrongType) if the name belongs to an entity of another type. The
-/// member type isn't stored, so open a leaderboard with the type that it was written with. A name has 1 to 1,024 bytes,
+/// method fails with [`WrongType`](kvs_core::DbaError::WrongType) if the name belongs to an entity of another type. It
+/// fails with [`TypeMismatch`](kvs_core::DbaError::TypeMismatch) if `M` would misread the stored members. A name has 1 to 1,024 bytes,
 /// and a member at most [`MEMBER_BYTES_MAX`].
 ///
 /// Applications should use `kvs::Leaderboard` (from `Kvs::leaderboard`), which any number of tasks and cluster nodes
@@ -98,6 +100,11 @@ where
 
     /// Returns a handle to the leaderboard `name` in `dba`.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
+        let dba = TypeCheck::for_handle::<LeaderboardCommand>(
+            dba,
+            Shapes::of_member::<M>(),
+            ValueUse::Members,
+        );
         Self { rows: Rows::new(dba, name.as_ref()), members: PhantomData }
     }
 

@@ -6,8 +6,10 @@ use std::marker::PhantomData;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
+use kvs_core::codec::Shapes;
 use kvs_core::codec::ordered;
 use kvs_core::entity::lifecycle::{RowLayout, prefix_range};
+use kvs_core::entity::typed::{TypeCheck, ValueUse};
 use kvs_core::entity::{Rows, header, within};
 use kvs_core::env::Random;
 use kvs_core::limits::{CLUSTERING_BYTES_MAX, ELEMENT_LENGTH, at_most};
@@ -34,9 +36,9 @@ pub const ELEMENTS_AT_ONCE_MAX: usize = 5_000;
 /// `Ord` is ignored.
 ///
 /// The handle is cheap and caches nothing. A set that doesn't exist, or has expired, reads as empty. Every method fails
-/// with [`WrongType`](DbaError::WrongType) if the name belongs to an entity of another type. The element type isn't
-/// stored, so open a set with the type that it was written with. A name has 1 to 1,024 bytes, and an element at most
-/// [`ELEMENT_BYTES_MAX`].
+/// with [`WrongType`](DbaError::WrongType) if the name belongs to an entity of another type. It fails with
+/// [`TypeMismatch`](DbaError::TypeMismatch) if `T` would misread the stored elements. A name has 1 to 1,024 bytes, and
+/// an element at most [`ELEMENT_BYTES_MAX`].
 ///
 /// Applications should use `kvs::SortedSet`. This handle serializes writes only within one [`Store`](kvs_core::Store);
 /// see [concurrency](crate#one-writer-at-a-time). Every write is one atomic batch: after an error nothing has changed,
@@ -120,6 +122,11 @@ where
 
     /// Returns a handle to the set `name` in `dba`.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
+        let dba = TypeCheck::for_handle::<SortedCommand>(
+            dba,
+            Shapes::of_member::<T>(),
+            ValueUse::Members,
+        );
         Self { rows: Rows::new(dba, name.as_ref()), elements: PhantomData }
     }
 

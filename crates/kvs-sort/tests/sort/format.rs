@@ -2,16 +2,22 @@
 
 use std::sync::Arc;
 
+use kvs_core::entity::typed;
 use kvs_core::env::SeededRandom;
 use kvs_core::{Dba, Scan};
 use kvs_sort::{Leaderboard, SortedSet};
 
 use crate::{all, counted, rows};
 
+/// Returns the rows, without the shapes that are wrapped around the header of any data type.
 async fn stored(dba: &dyn Dba) -> Vec<String> {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let rows = all(dba.stream(b"name", Scan::all())).await;
-    rows.iter().map(|row| format!("{} = {}", hex(&row.clustering), hex(&row.value))).collect()
+    let show = |row: &kvs_core::Row| {
+        let header = typed::without_shapes(&row.value).filter(|_| row.clustering.is_empty());
+        format!("{} = {}", hex(&row.clustering), hex(header.as_ref().unwrap_or(&row.value)))
+    };
+    rows.iter().map(show).collect()
 }
 
 #[tokio::test]

@@ -104,7 +104,8 @@ async fn skip_list(members: u32, score: impl Fn(u32) -> f64) -> Arc<dyn Dba> {
 }
 
 async fn header_of(rows: &dyn Dba) -> Vec<u8> {
-    rows.get(&Key::new("name", header::CLUSTERING)).await.unwrap().unwrap()
+    let header = rows.get(&Key::new("name", header::CLUSTERING)).await.unwrap().unwrap();
+    kvs_core::entity::typed::without_shapes(&header).unwrap_or(header)
 }
 
 /// The offsets of the state's version and of the representation's tag in a header.

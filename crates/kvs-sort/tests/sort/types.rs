@@ -61,3 +61,16 @@ fn futures_are_send() {
     is_send((board.top(1), board.clear(), board.len(), board.is_empty()));
     is_send((set, board));
 }
+
+#[tokio::test]
+async fn a_handle_of_another_type_is_refused() {
+    let rows = crate::rows();
+    kvs_sort::SortedSet::<u32>::new(rows.clone(), "set").insert(&7).await.unwrap();
+    kvs_sort::Leaderboard::<u32>::new(rows.clone(), "board").set(&7, 1.0).await.unwrap();
+    for error in [
+        kvs_sort::SortedSet::<i32>::new(rows.clone(), "set").insert(&7).await.unwrap_err(),
+        kvs_sort::Leaderboard::<i32>::new(rows, "board").top(1).await.unwrap_err(),
+    ] {
+        assert!(matches!(error, kvs_core::DbaError::TypeMismatch { .. }), "{error}");
+    }
+}

@@ -99,3 +99,24 @@ async fn data_types_refuse_to_write_to_a_bare_ring() {
     assert_eq!(feed.len().await.unwrap(), 20, "reads still work on the bare ring");
     kvs.shutdown().await;
 }
+
+#[tokio::test]
+async fn a_new_ttl_hides_no_concurrent_write() {
+    let temp = tempfile::tempdir().unwrap();
+    let kvs = start_node(temp.path()).await;
+    let (ring, key) = (kvs.node().unwrap().ring(), kvs::Key::from("k"));
+    let hour = kvs::CallOptions::default().lasting(std::time::Duration::from_secs(3_600));
+    assert!(!ring.set_ttl(&key, &hour).await.unwrap());
+    for n in 0..30_u32 {
+        kvs.put("k", &(2 * n)).await.unwrap();
+        let write = async {
+            for _ in 0..n % 3 {
+                tokio::task::yield_now().await;
+            }
+            kvs.put("k", &(2 * n + 1)).await.unwrap();
+        };
+        assert!(tokio::join!(biased; ring.set_ttl(&key, &hour), write).0.unwrap());
+        assert_eq!(kvs.get("k").await.unwrap(), Some(2 * n + 1));
+    }
+    kvs.shutdown().await;
+}

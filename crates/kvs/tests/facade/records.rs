@@ -63,7 +63,7 @@ async fn many_records_are_put_at_once() {
     let kvs = Kvs::memory();
     // More than one batch, and a value that fills a batch alone.
     let texts: Vec<_> = (0..2_500).map(|n| "x".repeat(n)).collect();
-    let large = "x".repeat(limits::VALUE_BYTES_MAX - 6);
+    let large = "x".repeat(limits::VALUE_BYTES_MAX - 21);
     let records = texts.iter().chain([&large]).map(|text| (text.len().to_string(), text));
     kvs.put_all(records).await.unwrap();
     for text in texts.iter().chain([&large]) {
@@ -142,4 +142,19 @@ async fn old_values_migrate_everywhere_and_newer_ones_are_refused() {
         refused.to_string().contains("schema version 2, but this type reads only up to version 1"),
         "{refused}"
     );
+}
+
+#[tokio::test]
+async fn a_record_is_not_misread_as_another_type() {
+    let kvs = Kvs::memory();
+    kvs.put("one", &101_u32).await.unwrap();
+    kvs.put_all([("many", &101_u32)]).await.unwrap();
+    for key in ["one", "many"] {
+        assert_eq!(kvs.get(key).await.unwrap(), Some(101_u64));
+        let error = kvs.get::<i64>(key).await.unwrap_err().to_string();
+        assert!(error.contains("u32 would be read as i64"), "{error}");
+    }
+    // Earlier releases stored no shape.
+    kvs.records().put(&Key::from("old"), vec![1, 1, 101]).await.unwrap();
+    assert_eq!(kvs.get("old").await.unwrap(), Some(101_u32));
 }

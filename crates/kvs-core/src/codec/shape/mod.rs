@@ -66,6 +66,8 @@ struct Versions {
     shapes: Vec<Shape>,
     /// `shapes` in postcard.
     encoded: Arc<[u8]>,
+    /// Where the last shape starts in `encoded`.
+    newest_at: usize,
 }
 
 /// One version of a type. This is a stored format.
@@ -196,6 +198,18 @@ impl Shapes {
         &self.0.encoded
     }
 
+    /// Returns the encoded shape of the newest version.
+    pub(super) fn newest_encoded(&self) -> &[u8] {
+        self.0.encoded.get(self.0.newest_at..).unwrap_or_default()
+    }
+
+    /// Decodes the result of [`newest_encoded`](Self::newest_encoded) from the start of `bytes`, and returns the rest.
+    pub(super) fn take_one(bytes: &[u8]) -> Option<(Self, &[u8])> {
+        let start = bytes.get(..SHAPES_BYTES_MAX).unwrap_or(bytes);
+        let (shape, rest) = binary::take::<Shape>(start).ok()?;
+        Some((Self::try_from(vec![shape]).ok()?, bytes.get(start.len() - rest.len()..)?))
+    }
+
     /// Returns the schema version of a stored value, and the value as JSON.
     ///
     /// # Errors
@@ -306,7 +320,14 @@ impl TryFrom<Vec<Shape>> for Shapes {
         let encoded = binary::append(&shapes, Vec::new());
         let encoded = encoded.map_err(|error| DbaError::encode("shapes", error))?;
         crate::limits::at_most("bytes in a type's shapes", encoded.len(), SHAPES_BYTES_MAX)?;
-        Ok(Self(Arc::new(Versions { shapes, encoded: encoded.into() })))
+        let newest_at = match shapes.as_slice() {
+            [_, .., newest] => {
+                let newest = binary::to_vec(newest);
+                encoded.len() - newest.map_err(|error| DbaError::encode("shapes", error))?.len()
+            }
+            _ => 1,
+        };
+        Ok(Self(Arc::new(Versions { shapes, encoded: encoded.into(), newest_at })))
     }
 }
 

@@ -280,11 +280,10 @@ async fn set_ttl(
         let expiry = ttl.map_or(Expiry::Never, Expiry::After);
         return names::set_expiry(kvs, &name, expiry, &CallOptions::default()).await;
     }
-    // A record's TTL is part of its version, so the value is written again.
-    let (records, key) = (kvs.records(), record_key(&name));
-    let value = records.get(&key).await?.ok_or_else(|| no_record(&name))?;
     let options = ttl.map(|ttl| CallOptions::default().lasting(ttl)).unwrap_or_default();
-    records.put_with(&key, value, &options).await?;
+    if !kvs_frontend::types::siblings::ring(kvs)?.set_ttl(&record_key(&name), &options).await? {
+        return Err(no_record(&name));
+    }
     Ok(NoContent)
 }
 
@@ -323,7 +322,7 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::put(
             "/v1/keys/entry/ttl",
             "set_key_ttl",
-            "Makes a key expire. A record is written again, which may overwrite a concurrent write",
+            "Makes a key expire",
             expire,
         )
         .needs(Needs::Write)

@@ -8,9 +8,13 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs::{Batch, CallOptions, Database, Expiry, Key, Order, RecordPlace, RecordRow, Scan};
+use kvs::cluster::CausalToken;
+use kvs::{
+    Batch, CallOptions, Database, DbaError, Expiry, Key, Order, RecordPlace, RecordRow, Scan,
+};
 use kvs_frontend::access::users::{Denied, Right, User};
 use kvs_frontend::access::{check_key, prefixes};
+use kvs_frontend::types::{record, siblings};
 
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
@@ -21,25 +25,74 @@ use crate::commands::keyspace::expiry;
 use crate::commands::util::args::{LIMIT_MAX, Options, args_and_options, number};
 use crate::wire::{CommandResult, ErrorReply, Request};
 
-/// `RING.GET key [ROW row]`
+/// `RING.GET key [ROW row] [RAW]`
 async fn get(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "ring.get")?;
-    let value = match row(&mut options)? {
+    let (row, is_raw) = (row(&mut options)?, options.next_is("RAW"));
+    options.end()?;
+    let value = match row {
         Some(row) => call.server.kvs.records().get(&Key::new(&*key, row)).await?,
         None => call.server.records.get(&key).await?,
     };
     if value.is_some() {
         check_read(call, &key).await?;
     }
-    call.reply.bulk_or_null(value);
+    call.reply.bulk_or_null(value.map(|value| shown(value, is_raw)).transpose()?);
     Ok(())
 }
 
-/// `RING.PUT key value [ROW row] [EX seconds|PX milliseconds|EXAT time|PXAT time]`
+/// `RING.SIBLINGS key [ROW row] [RAW]`
+///
+/// Replies with a causal token, and the concurrent values that a write with that token replaces.
+async fn get_siblings(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], mut options) = args_and_options(request, "ring.siblings")?;
+    let (row, is_raw) = (row(&mut options)?, options.next_is("RAW"));
+    options.end()?;
+    let key = versioned_key(key, row)?;
+    let read =
+        siblings::ring(&call.server.kvs)?.get_siblings(&key, &CallOptions::default()).await?;
+    call.reply.array(2);
+    call.reply.bulk(siblings::token_text(&read.token));
+    call.reply.array(read.values.len());
+    for value in read.values {
+        call.reply.bulk(shown(value, is_raw)?);
+        call.reply.check()?;
+    }
+    Ok(())
+}
+
+/// Returns a value as it is stored if `is_raw`, and otherwise decodes it if it has a Rust type.
+fn shown(value: Vec<u8>, is_raw: bool) -> Result<Vec<u8>, DbaError> {
+    if is_raw { Ok(value) } else { record::render(value) }
+}
+
+/// Returns the key of a row whose siblings a client may use. The chunks of files have none.
+fn versioned_key(partition: Vec<u8>, row: Option<Vec<u8>>) -> Result<Key, ErrorReply> {
+    match chunks::run_in(&partition) {
+        Some(_) => Err(chunks::immutable()),
+        None => Ok(Key::new(partition, row.unwrap_or_default())),
+    }
+}
+
+/// Parses the rest of `TOKEN token`, which is the last option.
+fn token(key: &Key, options: &mut Options) -> Result<CausalToken, ErrorReply> {
+    let text = options.value()?;
+    options.end()?;
+    siblings::parse_token(key, &text).map_err(|problem| ErrorReply::new(format!("ERR {problem}")))
+}
+
+/// `RING.PUT key value [ROW row] [EX seconds|PX milliseconds|EXAT time|PXAT time] [TOKEN token]`
 async fn put(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key, value], mut options) = args_and_options(request, "ring.put")?;
-    let row = if options.next_is("ROW") { Some(options.value()?) } else { None };
+    let row = row(&mut options)?;
     let expiry = expiry::option(&mut options, "ring.put")?;
+    if options.next_is("TOKEN") {
+        let (key, ttl) = (versioned_key(key, row)?, expiry_options(call, expiry));
+        let token = token(&key, &mut options)?;
+        siblings::ring(&call.server.kvs)?.put_with_token(&key, value, &token, &ttl).await?;
+        call.reply.simple("OK");
+        return Ok(());
+    }
     options.end()?;
     if let Some(row) = row.as_deref().filter(|_| chunks::is_admin_write(call, &key)) {
         let rows = [(row, expiry.is_none().then_some(value.as_slice()))];
@@ -103,10 +156,18 @@ fn expiry_options(call: &Call, expiry: Option<Expiry>) -> CallOptions {
     }
 }
 
-/// `RING.DELETE key [ROW row]`
+/// `RING.DELETE key [ROW row] [TOKEN token]`
 async fn delete(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "ring.delete")?;
     let row = row(&mut options)?;
+    if options.next_is("TOKEN") {
+        let (key, ring) = (versioned_key(key, row)?, siblings::ring(&call.server.kvs)?);
+        let token = token(&key, &mut options)?;
+        ring.delete_with_token(&key, &token, &CallOptions::default()).await?;
+        call.reply.simple("OK");
+        return Ok(());
+    }
+    options.end()?;
     if let Some(row) = row.as_deref().filter(|_| chunks::is_admin_write(call, &key)) {
         Box::pin(chunks::check_admin_write(call, &key, &[(row, None)])).await?;
     }
@@ -120,11 +181,9 @@ async fn delete(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// Parses an optional `ROW row`, and rejects any other option.
+/// Parses an optional `ROW row`.
 fn row(options: &mut Options) -> Result<Option<Vec<u8>>, ErrorReply> {
-    let row = if options.next_is("ROW") { Some(options.value()?) } else { None };
-    options.end()?;
-    Ok(row)
+    options.next_is("ROW").then(|| options.value()).transpose()
 }
 
 /// `RING.WRITE key [EX seconds|PX milliseconds|EXAT time|PXAT time] [PUT row value] [DELETE row] …`
@@ -251,13 +310,13 @@ async fn page(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// `RING.SCAN key [FROM row|AFTER row] [TO row|BEFORE row] [DESC] [LIMIT n]`
+/// `RING.SCAN key [FROM row|AFTER row] [TO row|BEFORE row] [DESC] [LIMIT n] [RAW]`
 ///
 /// Replies with the row to continue after (null at the end), and the rows with their values.
 async fn scan(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "ring.scan")?;
     let (mut start, mut end) = (Bound::Unbounded, Bound::Unbounded);
-    let (mut order, mut limit) = (Order::Ascending, None);
+    let (mut order, mut limit, mut is_raw) = (Order::Ascending, None, false);
     while !options.is_empty() {
         if start == Bound::Unbounded && options.next_is("FROM") {
             start = Bound::Included(options.value()?);
@@ -267,6 +326,8 @@ async fn scan(call: &mut Call, request: Request) -> CommandResult {
             end = Bound::Included(options.value()?);
         } else if end == Bound::Unbounded && options.next_is("BEFORE") {
             end = Bound::Excluded(options.value()?);
+        } else if options.next_is("RAW") {
+            is_raw = true;
         } else if options.next_is("DESC") {
             order = Order::Descending;
         } else if limit.is_none() && options.next_is("LIMIT") {
@@ -287,7 +348,8 @@ async fn scan(call: &mut Call, request: Request) -> CommandResult {
     for row in page.rows() {
         call.reply.array(2);
         call.reply.bulk(row.clustering);
-        call.reply.bulk(row.value);
+        call.reply.bulk(shown(row.value.to_vec(), is_raw)?);
+        call.reply.check()?;
     }
     Ok(())
 }
@@ -318,21 +380,23 @@ const WRITES: Needs =
 pub(crate) const COMMANDS: Group = Group {
     name: "ring",
     commands: &[
-        Command::new("RING.DELETE", -2, "key [ROW row]", "Deletes a record, or one row of its partition.",
+        Command::new("RING.DELETE", -2, "key [ROW row] [TOKEN token]", "Deletes a record, or one row of its partition. With a token, deletes only the siblings that were read.",
             &[Write, NoMulti, OnlyDatabase0, TypedClient], &[key(1, &[RW, Delete])], run!(delete)).needs(WRITES),
-        Command::new("RING.GET", -2, "key [ROW row]", "Returns a record, or one row of its partition.",
+        Command::new("RING.GET", -2, "key [ROW row] [RAW]", "Returns a record, or one row of its partition. A Rust type is decoded, unless RAW is given.",
             &[ReadOnly, Fast, NoMulti, OnlyDatabase0, TypedClient], &[key(1, &[RO, Access])], run!(get)).needs(READS),
         Command::new("RING.KEYS", -2, "prefix [AFTER key row] [LIMIT n]", "Returns a page of record keys in order.",
             &[ReadOnly, NoMulti, OnlyDatabase0, TypedClient], &[], run!(keys)).needs(Needs::Custom(|user, _, _| check_records(user))),
         Command::new("RING.PAGE", -2, "bucket [AFTER key row]",
             "Returns a page of all records and the next cursor, for backups.",
             &[ReadOnly, NoMulti, OnlyDatabase0, TypedClient], &[], run!(page)).needs(Needs::Admin).audit(|_| Audit::Repeated("all records")),
-        Command::new("RING.PUT", -3, "key value [ROW row] [EX seconds|PX milliseconds|EXAT time|PXAT time]",
-            "Sets a record, or one row of its partition.",
+        Command::new("RING.PUT", -3, "key value [ROW row] [EX seconds|PX milliseconds|EXAT time|PXAT time] [TOKEN token]",
+            "Sets a record, or one row of its partition. With a token, replaces only the siblings that were read.",
             &[Write, DenyOom, NoMulti, OnlyDatabase0, TypedClient], &[key(1, &[RW, Update])], run!(put)).needs(WRITES),
-        Command::new("RING.SCAN", -2, "key [FROM row|AFTER row] [TO row|BEFORE row] [DESC] [LIMIT n]",
+        Command::new("RING.SCAN", -2, "key [FROM row|AFTER row] [TO row|BEFORE row] [DESC] [LIMIT n] [RAW]",
             "Returns the rows of a partition in order.",
             &[ReadOnly, NoMulti, OnlyDatabase0, TypedClient], &[key(1, &[RO, Access])], run!(scan)).needs(READS),
+        Command::new("RING.SIBLINGS", -2, "key [ROW row] [RAW]", "Returns a causal token, and all concurrent values of a record or row.",
+            &[ReadOnly, NoMulti, OnlyDatabase0, TypedClient], &[key(1, &[RO, Access])], run!(get_siblings)).needs(READS),
         Command::new("RING.WRITE", -2, "key [EX seconds|PX milliseconds|EXAT time|PXAT time] [PUT row value|DELETE row…]",
             "Writes and deletes rows of one partition atomically.",
             &[Write, DenyOom, NoMulti, OnlyDatabase0, TypedClient], &[key(1, &[RW, Update, Delete])], run!(write)).needs(WRITES),

@@ -18,7 +18,7 @@ use futures_util::{StreamExt, TryStreamExt};
 use kvs::{Condition, DbaError, Encoded, Expiry, Raw, Register};
 use kvs_frontend::port::RedisStrings;
 use kvs_frontend::types::limits;
-use kvs_frontend::types::typed_values;
+use kvs_frontend::types::{record, typed_values};
 
 use super::keyspace::expiry::{self, Unit};
 use super::ring::rows;
@@ -38,7 +38,7 @@ pub(super) fn register(call: &Call, key: Vec<u8>) -> Register<Raw> {
 /// Reads a string from its register or record.
 pub(super) async fn value(call: &Call, key: Vec<u8>) -> Result<Option<Vec<u8>>, DbaError> {
     match call.server.strings {
-        RedisStrings::Ring => call.server.records.get(&key).await,
+        RedisStrings::Ring => call.server.records.get(&key).await?.map(record::render).transpose(),
         RedisStrings::Entity => {
             let value = call.entities().register(&*key).with(call.options()).get().await?;
             rendered(call, &key, value.map(|Raw(bytes)| bytes)).await
@@ -207,7 +207,9 @@ async fn mget(call: &mut Call, request: Request) -> CommandResult {
     while let Some((value, key)) = values.next().await.zip(keys.next()) {
         let value = match value {
             Err(DbaError::WrongType { .. }) => None,
-            value if call.server.strings == RedisStrings::Ring => value?,
+            value if call.server.strings == RedisStrings::Ring => {
+                value?.map(record::render).transpose()?
+            }
             value => rendered(call, key, value?).await?,
         };
         call.reply.bulk_or_null(value);

@@ -142,6 +142,7 @@ impl Pair {
             value: value.map(|value| vec![value]),
             expires_at_ms: value.map(u64::from).filter(|at| *at > 99),
             seen: read.filter(|_| !reads.is_empty()).map(|read| read.get(reads).clone()),
+            timestamp: None,
         };
         let writes: Vec<_> = writes.into_iter().map(write).collect();
         let minted = self.replicas[at].mint(bucket, partition, writes.clone()).await.unwrap();

@@ -105,7 +105,7 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Print the value of a record
     ///
-    /// Reads a typed string, as stored by `kvs put` and by applications. Use --raw for records stored by `RING.PUT`,
+    /// Prints a typed string as it is, and another Rust type as JSON. Use --raw for records stored by `RING.PUT`,
     /// which are plain bytes. Records are not Redis strings; read those with `redis-cli`.
     Get {
         /// Key of up to 1,024 bytes
@@ -116,8 +116,8 @@ pub(crate) enum Command {
     },
     /// Set the value of a record
     ///
-    /// Stores VALUE as a typed string, which applications can read as a `String`. `RING.GET` returns that string in its
-    /// encoded form, so use --raw to store plain bytes.
+    /// Stores VALUE as a typed string, which applications can read as a `String`. `RING.GET` and HTTP return it
+    /// as text.
     Put {
         /// Key of up to 1,024 bytes
         key: String,

@@ -2,12 +2,12 @@
 //!
 //! A record holds bytes. By default a value is encoded as a typed `String` ([`kvs::Value`]), in the same way for an
 //! embedded store and a server, so that applications can read it. With `--raw` the bytes are stored unchanged, as by
-//! `RING.PUT`. `get` never guesses which of the two forms a record has.
+//! `RING.PUT`. `get` never guesses which of the two forms a record has. It prints another Rust type as JSON.
 
-use kvs::{CallOptions, Key, Value};
+use kvs::{CallOptions, Key, Value, shaped};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::period::Period;
-use kvs_frontend::types::limits;
+use kvs_frontend::types::{limits, record};
 use kvs_terminal::Output;
 use serde_json::json;
 
@@ -34,7 +34,7 @@ pub(crate) async fn put(
 ) -> Result {
     let value = input::text(value)?;
     let for_string = limits::for_string(value.len());
-    let bytes = if raw { value.into_bytes() } else { value.to_bytes()? };
+    let bytes = if raw { value.into_bytes() } else { shaped::encode(&value)? };
     let mut options = CallOptions::default();
     options.lasting = ttl.map(|Period(time)| time);
     let records = target.open_or_create().await?.records();
@@ -52,6 +52,9 @@ pub(crate) async fn delete(key: String, target: &Target, out: &mut Output) -> Re
 }
 
 fn decode_typed(bytes: &[u8], key: &str) -> Result<String> {
+    if let Some(text) = record::text(bytes)? {
+        return Ok(text);
+    }
     let text = String::from_bytes(bytes).map_err(kvs::Error::from);
     text.map_err(Failure::reading("record", key))
 }
