@@ -72,7 +72,9 @@ impl Shared {
     async fn commit(self: &Arc<Self>, open: &mut Option<Writer>) {
         let now = self.env.clock.monotonic();
         let next = self.committed.lock().map_or(now, |last| last.saturating_add(self.pause));
-        if next > now {
+        // A fresh search may be waiting for the changes of a source, and other searches fetch them only once per pause.
+        let is_followed = self.pending.lock().front().is_some_and(|it| it.batch.moment.is_some());
+        if next > now && !is_followed {
             // If no timer thread is available, the commit just happens early.
             after(next - now).await.ok();
         }

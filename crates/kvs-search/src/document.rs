@@ -10,6 +10,7 @@ use tantivy::{TantivyDocument, Term};
 use crate::analysis::{Analysis, WORD_BYTES_MAX, too_long};
 use crate::error::{Result, SearchError};
 use crate::fields::{Fields, KEY, Kind, RECORD, lengths_field};
+use crate::skipped;
 
 /// The maximum length of a document key, in bytes.
 pub const KEY_BYTES_MAX: usize = 1_024;
@@ -25,6 +26,8 @@ pub(crate) enum Change {
     Put { key: String, record: String },
     /// Deletes the document with this key.
     Delete { key: String },
+    /// Deletes the document with this key, and counts its record as [skipped](crate::skipped).
+    Skip { key: String },
 }
 
 impl Change {
@@ -50,12 +53,17 @@ impl Change {
         Ok(Self::Delete { key })
     }
 
+    pub(crate) fn key(&self) -> &str {
+        let (Self::Put { key, .. } | Self::Delete { key } | Self::Skip { key }) = self;
+        key
+    }
+
     /// Returns an upper bound on the encoded size.
     pub(crate) fn bytes(&self) -> usize {
         const HEAD_BYTES: usize = 8;
         match self {
             Self::Put { key, record } => HEAD_BYTES + key.len() + record.len(),
-            Self::Delete { key } => HEAD_BYTES + key.len(),
+            Self::Delete { key } | Self::Skip { key } => HEAD_BYTES + key.len(),
         }
     }
 
@@ -71,11 +79,19 @@ impl Change {
             tracing::warn!(index, table, error = %word, "skipped a word that is too long to index");
             Ok(())
         };
-        self.make(handles, true, on_long_word).or_else(|error| {
-            tracing::warn!(index, table, %error, "skipped a record that can't be indexed");
-            let (Self::Put { key, .. } | Self::Delete { key }) = self;
-            Ok((Term::from_field_text(handles.key, key), None))
-        })
+        let skip = |record| {
+            let marker = skipped::marker(handles, self.key(), record);
+            Ok((Term::from_field_text(handles.key, self.key()), Some(marker)))
+        };
+        match (self, self.make(handles, true, on_long_word)) {
+            (Self::Skip { .. }, _) => skip(""),
+            (Self::Put { key, record }, _) if skipped::is_marker(key) => skip(record),
+            (Self::Put { record, .. }, Err(error)) => {
+                tracing::warn!(index, table, %error, "skipped a record that can't be indexed");
+                skip(record)
+            }
+            (_, made) => made,
+        }
     }
 
     /// Returns the term to delete and the document to add, if any.
@@ -91,7 +107,9 @@ impl Change {
         on_long_word: impl Fn(SearchError) -> Result<()>,
     ) -> Result<(Term, Option<TantivyDocument>)> {
         match self {
-            Self::Delete { key } => Ok((Term::from_field_text(handles.key, key), None)),
+            Self::Delete { key } | Self::Skip { key } => {
+                Ok((Term::from_field_text(handles.key, key), None))
+            }
             Self::Put { key, record } => {
                 let refused = |problem| SearchError::Document { key: key.clone(), problem };
                 let object: Json =

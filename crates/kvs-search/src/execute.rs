@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use kvs_core::env::{blocking, quick, uncancelled};
+use kvs_core::env::{blocking, quick};
 use kvs_core::{DbaError, limits};
 use metrics::{counter, histogram};
 use tantivy::collector::sort_key::{SortBySimilarityScore, SortByString};
@@ -20,6 +20,7 @@ use crate::highlight::Highlighter;
 use crate::query::{self, ParsedQuery, QueryTerm, order_of, read_hashes};
 use crate::results::{Found, Hit};
 use crate::shared::{SEARCHES_MAX, Shared};
+use crate::skipped;
 use crate::snapshot::{Snapshot, document};
 use crate::sort::ByNumber;
 use crate::spec::{ANSWER_BYTES_MAX, HITS_MAX, QuerySpec, SearchOptions};
@@ -37,7 +38,7 @@ const QUICK_HITS: usize = 20;
 const QUICK_BYTES: u64 = 16 << 10;
 
 impl Shared {
-    /// Runs a query on the local copy, and returns the documents as JSON.
+    /// Runs a query on the local copy, and returns the documents as JSON. The index may lag, but never returns a deleted record.
     pub(crate) async fn find(
         self: &Arc<Self>,
         spec: QuerySpec,
@@ -45,13 +46,39 @@ impl Shared {
     ) -> Result<Found<String>> {
         let hits = spec.limit.saturating_add(spec.offset);
         limits::at_most("hits in a search result", hits, HITS_MAX).map_err(DbaError::from)?;
-        // All searches share the catch-up, so one caller must not cancel it.
-        let (this, is_fresh) = (self.clone(), options.is_fresh);
-        uncancelled(async move { this.follow(is_fresh).await }).await?;
-        let snapshot = match is_fresh {
-            true => self.latest().await?,
-            false => self.load(spec.changes).await?,
-        };
+        let snapshot = self.snapshot_for(spec.changes, options.is_fresh).await?;
+        let is_standby = self.is_standby();
+        let may_lag = is_standby || !(options.is_fresh || self.pause.is_zero());
+        if !may_lag || snapshot.followed.is_none() {
+            return self.find_in(snapshot, spec, options).await;
+        }
+        let mut found = self.find_in(snapshot.clone(), spec.clone(), options.clone()).await?;
+        let deleted = self.deleted(snapshot.followed.as_ref(), &found.hits).await?;
+        if !deleted.is_empty() && !is_standby {
+            match self.snapshot_for(0, true).await {
+                Ok(snapshot) => return self.find_in(snapshot, spec, options).await,
+                Err(error) if error.is_retryable() && self.is_any_disk_full() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        // An index that can't catch up returns a shorter page.
+        found.hits.retain(|hit| !deleted.contains(&hit.key));
+        found.total = found.total.saturating_sub(deleted.len() as u64);
+        Ok(found)
+    }
+
+    /// Returns a snapshot with at least `changes` changes, or with all earlier writes if `is_fresh`.
+    async fn snapshot_for(self: &Arc<Self>, changes: u64, is_fresh: bool) -> Result<Arc<Snapshot>> {
+        self.follow_anywhere(is_fresh).await?;
+        if is_fresh { self.latest().await } else { self.load(changes).await }
+    }
+
+    async fn find_in(
+        &self,
+        snapshot: Arc<Snapshot>,
+        spec: QuerySpec,
+        options: SearchOptions,
+    ) -> Result<Found<String>> {
         // The semaphore is never closed. The permit is held until the query finishes, even if the caller stops waiting.
         let running = self.searches.clone().acquire_owned().await.ok();
         let (began, now_ms) = (self.env.clock.monotonic(), self.env.clock.now_ms());
@@ -168,6 +195,11 @@ fn select(
     let mut filters = Vec::new();
     if let Some(filter) = &options.filter {
         filters.push(required(query::read(filter, fields, searcher)?.query));
+    }
+    if options.is_skipped {
+        filters.push(required(skipped::markers(&snapshot.handles)));
+    } else if snapshot.markers > 0 {
+        filters.push((Occur::MustNot, skipped::markers(&snapshot.handles)));
     }
     if snapshot.hashes.is_some() {
         filters.push((Occur::MustNot, Box::new(expired_query(searcher, now_ms)?)));

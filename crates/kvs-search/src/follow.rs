@@ -12,6 +12,7 @@
 //! the index's position before it reads the hashes, and commits its batch as the next position. If another indexer
 //! committed first, it reads the hashes again.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use crate::error::{Result, SearchError};
 use crate::execute::expired;
 use crate::follow_state::{FollowState, next_generation};
 use crate::hashes::HashSchema;
+use crate::results::Hit;
 use crate::shared::{Shared, TRIES_MAX};
 use crate::source::{Moment, News, Source};
 
@@ -30,6 +32,7 @@ impl Batch {
     /// Converts `news` into a batch for the index `name`.
     fn of(news: &News, name: &str, followed: &FollowState) -> Self {
         let changes = news.records.iter().map(|(key, record)| match record {
+            Some(record) if record.is_empty() => Change::Skip { key: key.clone() },
             Some(record) if record.len() <= DOCUMENT_BYTES_MAX => {
                 Change::Put { key: key.clone(), record: record.clone() }
             }
@@ -42,7 +45,7 @@ impl Batch {
                     bytes,
                     "skipped a record that is too large to index"
                 );
-                Change::Delete { key: key.clone() }
+                Change::Skip { key: key.clone() }
             }
             None => Change::Delete { key: key.clone() },
         });
@@ -97,12 +100,25 @@ impl Shared {
         Ok(())
     }
 
+    /// Returns the keys of those hits whose table records or hashes no longer exist.
+    pub(crate) async fn deleted(
+        &self,
+        followed: Option<&FollowState>,
+        hits: &[Hit<String>],
+    ) -> Result<BTreeSet<String>> {
+        let (Some(source), Some(followed), [_, ..]) = (&self.source, followed, hits) else {
+            return Ok(BTreeSet::new());
+        };
+        let keys = hits.iter().map(|hit| hit.key.clone()).collect();
+        Ok(source.deleted(followed.table(), keys).await?.into_iter().collect())
+    }
+
     pub(crate) fn is_standby(&self) -> bool {
         self.remote.as_ref().is_some_and(|it| it.is_standby())
     }
 
     /// Returns whether this node or another one is full. An error can't tell, because other nodes report only its text.
-    fn is_any_disk_full(&self) -> bool {
+    pub(crate) fn is_any_disk_full(&self) -> bool {
         self.local.is_disk_full() || self.remote.as_ref().is_some_and(|it| it.has_full_disk())
     }
 

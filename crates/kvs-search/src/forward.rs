@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvs_core::DbaError;
+use kvs_core::env::uncancelled;
 use kvs_macros::boxed;
 
 use crate::batch::Batch;
@@ -32,6 +33,11 @@ impl Shared {
             Task::Change(changes) => self.write_locally(changes.into()).await,
             Task::Follow(moment, changes) => {
                 self.write_locally(Batch { changes, moment: Some(moment) }).await
+            }
+            Task::CatchUp => {
+                let this = self.clone();
+                let followed = uncancelled(async move { this.follow(true).await }).await;
+                followed.map(|()| Outcome::Changed(self.changed.mark().changes))
             }
             Task::Verify => self.verify().await.map(Outcome::Verified),
         };
@@ -108,6 +114,23 @@ impl Shared {
             None => Ok(false),
             answer => Err(unexpected_response(answer)),
         }
+    }
+
+    /// Indexes the source's changes before a search. Fresh searches on all nodes leave that to the owner, so that they share its
+    /// commits instead of competing for them.
+    #[boxed]
+    pub(crate) async fn follow_anywhere(self: &Arc<Self>, is_fresh: bool) -> Result<()> {
+        let is_node = !self.pause.is_zero() && !self.is_standby();
+        if is_fresh && is_node && self.load(0).await?.followed.is_some() {
+            match self.forward(&Request(Task::CatchUp)).await? {
+                Some(Answer(Outcome::Changed(_))) => return Ok(()),
+                None => {}
+                answer => return Err(unexpected_response(answer)),
+            }
+        }
+        // All searches share the catch-up, so one caller must not cancel it.
+        let this = self.clone();
+        uncancelled(async move { this.follow(is_fresh).await }).await
     }
 
     /// Verifies the index's checksums, remotely or locally.

@@ -117,6 +117,20 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
         Ok(self.shared.ask(all, SearchOptions::default()).await?.total)
     }
 
+    /// Returns the number of table records or hashes that are left out because they don't fit the index's fields. The log has
+    /// their keys and the reasons.
+    ///
+    /// ```
+    /// # async fn example(players: kvs_search::Index<serde_json::Value>) -> kvs_search::Result<()> {
+    /// println!("{} indexed, {} skipped", players.len().await?, players.skipped().await?);
+    /// # Ok(()) }
+    /// ```
+    pub async fn skipped(&self) -> Result<u64> {
+        let all = QuerySpec { query: "*".to_owned(), ..QuerySpec::default() };
+        let options = SearchOptions { is_skipped: true, ..SearchOptions::default() };
+        Ok(self.shared.ask(all, options).await?.total)
+    }
+
     /// Returns whether the index has no documents.
     pub async fn is_empty(&self) -> Result<bool> {
         Ok(self.len().await? == 0)
@@ -140,7 +154,7 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
     }
 
     /// Searches an index of hashes, and returns the names of the matching hashes. Read the hashes themselves for their
-    /// contents.
+    /// contents. The search is [fresh](Search::fresh), as users of RediSearch expect.
     ///
     /// # Errors
     /// Fails with [`SearchError::NoIndex`] if the index doesn't follow hashes.
@@ -148,8 +162,8 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
         let (limit, offset, is_descending) = (query.limit, query.offset, query.is_descending);
         let hashes = Some(Box::new(query));
         let spec = QuerySpec { limit, offset, is_descending, hashes, ..QuerySpec::default() };
-        let Found { total, hits, counts } =
-            self.shared.find(spec, SearchOptions::default()).await?;
+        let options = SearchOptions { is_fresh: true, ..SearchOptions::default() };
+        let Found { total, hits, counts } = self.shared.find(spec, options).await?;
         let nameless = |Hit { key, score, highlights, .. }: Hit<String>| Hit {
             key,
             record: (),

@@ -94,6 +94,7 @@ mod reset;
 mod results;
 mod search;
 mod shared;
+mod skipped;
 mod snapshot;
 mod sort;
 mod source;

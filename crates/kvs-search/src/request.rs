@@ -27,6 +27,8 @@ pub(crate) enum Task {
     Search(QuerySpec, SearchOptions),
     /// Starts or awaits a rebuild.
     Rebuild,
+    /// Indexes all earlier changes of the source that the index follows.
+    CatchUp,
 }
 
 /// The response to a [`Request`].
@@ -71,7 +73,7 @@ impl Request {
 
     /// Returns whether the request is read-only.
     pub fn is_query(&self) -> bool {
-        !matches!(self.0, Task::Change(_) | Task::Follow(..) | Task::Rebuild)
+        !matches!(self.0, Task::Change(_) | Task::Follow(..) | Task::Rebuild | Task::CatchUp)
     }
 
     /// Returns whether the request could overwrite newer writes if it were delayed.
@@ -129,6 +131,7 @@ mod tests {
             filter: Some("f".to_owned()),
             is_fresh: true,
             cursor: Some(std::ops::Bound::Excluded("k".to_owned())),
+            is_skipped: false,
         };
         let put = Change::Put { key: "k".to_owned(), record: "{}".to_owned() };
         let delete = Change::Delete { key: "k".to_owned() };
@@ -138,9 +141,11 @@ mod tests {
             (Task::Verify, b"\x02"),
             (
                 Task::Search(QuerySpec::default(), options),
-                b"\x04\0\0\0\0\0\0\0\0\x01\x01\x01w\0\0\x80\x3f\x01\x01t\x01\x01f\x01\x01\x02\x01k",
+                b"\x04\0\0\0\0\0\0\0\0\x01\x01\x01w\0\0\x80\x3f\x01\x01t\x01\x01f\x01\x01\x02\x01k\0",
             ),
             (Task::Rebuild, b"\x05"),
+            (Task::CatchUp, b"\x06"),
+            (Task::Change(vec![Change::Skip { key: "k".to_owned() }]), b"\x01\x01\x02\x01k"),
             (
                 Task::Follow(Moment { number: 1, changes: 9 }, vec![delete]),
                 b"\x03\x01\x09\x01\x01\x01k",

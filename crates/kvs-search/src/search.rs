@@ -99,7 +99,7 @@ impl<T> Search<T> {
 
     /// Makes the search see every write that has finished, on any node: to the index, or to the table that it follows.
     ///
-    /// On a cluster, the search then needs a quorum, and may wait up to a second for the next commit. An embedded store
+    /// On a cluster, the search then needs a quorum, and may wait for a commit. An embedded store
     /// always behaves this way.
     pub fn fresh(mut self) -> Self {
         self.options.is_fresh = true;

@@ -24,6 +24,7 @@ use crate::follow_state::FollowState;
 use crate::local::Local;
 use crate::published::{current, fetch, newest};
 use crate::request::Remote;
+use crate::skipped;
 use crate::snapshot::Snapshot;
 use crate::sort::ByKey;
 use crate::source::Source;
@@ -242,6 +243,10 @@ impl Shared {
                 (FieldHandles::new(&fields, &index.schema())?, reader.searcher());
             let followed = manifest.followed;
             let hashes = followed.as_ref().and_then(FollowState::hashes).transpose()?;
+            let markers = match followed {
+                Some(_) => skipped::markers(&handles).count(&searcher)? as u64,
+                None => 0,
+            };
             let bytes: u64 = manifest.files.values().map(|part| part.bytes).sum();
             Ok(Arc::new(Snapshot {
                 id,
@@ -253,6 +258,7 @@ impl Shared {
                 handles,
                 document_bytes: bytes / searcher.num_docs().max(1),
                 keys: ByKey::new(&searcher)?,
+                markers,
                 searcher,
             }))
         })

@@ -16,6 +16,10 @@ const PREFIX: &str = "\0kvs/skipped/";
 /// The first string after all that start with [`PREFIX`].
 const PREFIX_END: &str = "\0kvs/skipped0";
 
+pub(crate) fn is_marker(key: &str) -> bool {
+    key.starts_with(PREFIX)
+}
+
 /// Returns the key of the marker for the record `key`. A rebuild copies markers, which keep their keys.
 pub(crate) fn marker_key(key: &str) -> String {
     format!("{PREFIX}{}", key.strip_prefix(PREFIX).unwrap_or(key))
@@ -30,6 +34,9 @@ pub(crate) fn marker(handles: &FieldHandles, key: &str, record: &str) -> Tantivy
         && let Some(expires_at_ms) = record.get(EXPIRY_FIELD).and_then(Json::as_i64)
     {
         document.add_i64(*field, expires_at_ms);
+        // A rebuild reads only the stored record.
+        let stored = serde_json::json!({ EXPIRY_FIELD: expires_at_ms }).to_string();
+        document.add_bytes(handles.record, stored.as_bytes());
     }
     document
 }

@@ -27,6 +27,8 @@ pub(crate) struct Snapshot {
     /// The average size of a document in the index's files.
     pub(crate) document_bytes: u64,
     pub(crate) keys: ByKey,
+    /// The number of documents that only mark a [skipped](crate::skipped) record.
+    pub(crate) markers: u64,
 }
 
 /// Reads the key and the JSON of the document at `address`.

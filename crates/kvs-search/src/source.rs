@@ -21,7 +21,7 @@ pub struct Moment {
 pub struct News {
     /// The position at which the records were read.
     pub moment: Moment,
-    /// Each key with its record as JSON, or `None` if the record was deleted.
+    /// Each key with its record as JSON, or `None` if the record was deleted. A record that can't be read is empty.
     pub records: Vec<(String, Option<String>)>,
     /// The last key of the batch, in the table's encoding.
     pub last: Vec<u8>,
@@ -44,6 +44,12 @@ pub trait Source: Send + Sync + 'static {
 
     /// Acknowledges that the index has applied `news`.
     async fn seen(&self, table: &str, index: &str, news: News) -> Result<()>;
+
+    /// Returns those of `keys` that have no record in `table`, or without a table, that name no hash. An index that may lag asks
+    /// this before it returns its hits. By default, it returns none.
+    async fn deleted(&self, _table: Option<&str>, _keys: Vec<String>) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
 
     /// Like [`begin`](Self::begin), for hashes. `number` is different for each index that is created.
     async fn begin_hashes(&self, _schema: &HashSchema, _index: &str, _number: u32) -> Result<()> {

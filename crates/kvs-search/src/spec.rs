@@ -44,4 +44,6 @@ pub(crate) struct SearchOptions {
     pub(crate) is_fresh: bool,
     /// If set, the hits are in key order and start at this bound. A page may then be shorter than the limit.
     pub(crate) cursor: Option<Bound<String>>,
+    /// Whether to match the markers of [skipped](crate::skipped) records instead of the documents.
+    pub(crate) is_skipped: bool,
 }

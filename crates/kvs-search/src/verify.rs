@@ -45,7 +45,8 @@ impl Shared {
             let writer = self.writer.lock().await.take();
             blocking(move || drop(writer)).await;
         }
-        let documents = self.load(0).await?.searcher.num_docs();
+        let snapshot = self.load(0).await?;
+        let documents = snapshot.searcher.num_docs() - snapshot.markers;
         let bytes = manifest.files.values().map(|part| part.bytes).sum();
         Ok(Verified { documents, files: manifest.files.len() as u64, bytes, mended })
     }

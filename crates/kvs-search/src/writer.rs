@@ -25,6 +25,7 @@ use crate::fields::Fields;
 use crate::follow_state::FollowState;
 use crate::local::Local;
 use crate::published::{Manifest, Publisher, fetch};
+use crate::skipped::marker_key;
 
 /// The fraction of deleted documents at which a segment is rewritten.
 const DELETED_MAX: f32 = 0.3;
@@ -36,6 +37,14 @@ pub(crate) struct Indexer {
     view: View,
     handles: FieldHandles,
     index: IndexWriter,
+}
+
+/// A change that is ready to be written.
+struct Prepared {
+    old: Term,
+    /// The marker that an earlier version of the record has left, if that was [skipped](crate::skipped).
+    old_marker: Option<Term>,
+    new: Option<TantivyDocument>,
 }
 
 /// The segments of an index: tantivy's `meta.json` and the names of the files.
@@ -110,20 +119,20 @@ impl Indexer {
         self.write(self.prepare(change, followed)?)
     }
 
-    /// Returns the term to delete and the document to add. An index that follows a source can't reject a change.
-    fn prepare(
-        &self,
-        change: &Change,
-        followed: Option<&FollowState>,
-    ) -> Result<(Term, Option<TantivyDocument>)> {
-        match followed {
-            None => change.apply(&self.handles),
-            Some(followed) => change.apply_lenient(&self.handles, &self.name, followed.table()),
-        }
+    /// Returns the terms to delete and the document to add. An index that follows a source can't reject a change.
+    fn prepare(&self, change: &Change, followed: Option<&FollowState>) -> Result<Prepared> {
+        let (old, new) = match followed {
+            None => change.apply(&self.handles)?,
+            Some(followed) => change.apply_lenient(&self.handles, &self.name, followed.table())?,
+        };
+        let marker = |_| Term::from_field_text(self.handles.key, &marker_key(change.key()));
+        Ok(Prepared { old, old_marker: followed.map(marker), new })
     }
 
-    fn write(&self, (old, new): (Term, Option<TantivyDocument>)) -> Result<()> {
-        self.index.delete_term(old);
+    fn write(&self, Prepared { old, old_marker, new }: Prepared) -> Result<()> {
+        for term in old_marker.into_iter().chain([old]) {
+            self.index.delete_term(term);
+        }
         if let Some(document) = new {
             self.index.add_document(document)?;
         }

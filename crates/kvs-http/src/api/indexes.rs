@@ -35,6 +35,8 @@ struct IndexInfo {
     /// The type of each field: a string such as `text`, or an object with the language of stemmed text.
     #[schema(value_type = BTreeMap<String, Value>)]
     fields: Fields,
+    /// The number of table records or hashes that are left out because they don't fit the fields.
+    skipped: u64,
 }
 
 /// The result of a rebuild.
@@ -135,7 +137,7 @@ async fn info(
 ) -> ApiResult<Json<IndexInfo>> {
     let index = index(&kvs, &user, Right::Read, &name).await?;
     let (documents, fields) = (index.len().await?, index.fields().await?);
-    Ok(Json(IndexInfo { documents, fields }))
+    Ok(Json(IndexInfo { documents, fields, skipped: index.skipped().await? }))
 }
 
 /// Moves an index to the newest text analysis.

@@ -199,11 +199,14 @@ async fn info(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "search.info")?;
     let index = index(call, Right::Read, name).await?;
     let (documents, fields) = (index.len().await?, index.fields().await?);
-    call.reply.map(2);
+    let skipped = index.skipped().await?;
+    call.reply.map(3);
     call.reply.bulk("documents");
     call.reply.count(documents);
     call.reply.bulk("fields");
     call.reply.bulk(fields.to_string());
+    call.reply.bulk("skipped");
+    call.reply.count(skipped);
     Ok(())
 }
 

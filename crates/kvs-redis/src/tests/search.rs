@@ -35,8 +35,8 @@ async fn documents_are_found_by_any_client() {
         )
         .await;
     let replies = replies.replace("\r\n", " ");
-    let info = "*1 $7 players *4 $9 documents :2 $6 fields $52 \
-                goals: integer, name: text in english, team: keyword +OK *8 $9 documents :1 $5 files ";
+    let info = "*1 $7 players *6 $9 documents :2 $6 fields $52 \
+                goals: integer, name: text in english, team: keyword $7 skipped :0 +OK *8 $9 documents :1 $5 files ";
     assert!(replies.starts_with(info) && replies.ends_with("$6 mended :0 :1 :0 *0 "), "{replies}");
 }
 
@@ -126,5 +126,50 @@ async fn a_fresh_text_search_sees_the_last_write_to_a_table() {
         "SEARCH.QUERY players oneill: TEXT WEIGHT name 2 TIEBREAK goals FRESH LIMIT 1\r\n";
     let replies = Raw::connect(&listening).await.replies_to(request).await.replace("\r\n", " ");
     assert!(replies.starts_with("*4 $5 total :2 $4 hits *1 *6 $3 key $1 2 "), "{replies}");
+    kvs.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ft_commands_see_acknowledged_writes_and_count_skipped_hashes() {
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = node_in(directory.path()).await;
+    let listening = start(entity_server(kvs.clone())).await;
+    let run = async |request: &str| {
+        let request = format!("{request}\r\n");
+        Raw::connect(&listening).await.replies_to(&request).await.replace("\r\n", " ")
+    };
+    run("FT.CREATE squad PREFIX 1 p: SCHEMA goals NUMERIC").await;
+    for (write, found, skipped) in [
+        ("HSET p:1 goals 1", "*2 :1 $3 p:1 ", 0),
+        ("HSET p:2 goals many", "*2 :1 $3 p:1 ", 1),
+        ("HSET p:1 goals none", "*1 :0 ", 2),
+        ("HSET p:2 goals 2", "*2 :1 $3 p:2 ", 1),
+        ("DEL p:1 p:2", "*1 :0 ", 0),
+    ] {
+        run(write).await;
+        let hits = run("FT.SEARCH squad * NOCONTENT").await;
+        assert!(hits.starts_with(found), "{write}: {hits}");
+        let info = run("FT.INFO squad").await;
+        assert!(info.contains(&format!("hash_indexing_failures :{skipped} ")), "{write}: {info}");
+    }
+    kvs.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lagging_search_returns_no_deleted_record() {
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = node_in(directory.path()).await;
+    let table = kvs.table::<Value, Value>("players", &kvs::Indexes::new()).await.unwrap();
+    let keys = [json!(7), json!("7"), json!("ann"), json!(["a", 1])];
+    for key in &keys {
+        table.put(key, &json!({ "name": "Saka" })).await.unwrap();
+    }
+    let fields = Fields::new().text("name");
+    let index = kvs.index_of_table::<Value>("players", &fields, "players").await.unwrap();
+    for (key, left) in keys.iter().zip([3, 2, 1, 0]) {
+        table.delete(key).await.unwrap();
+        let found = index.search("saka").await.unwrap();
+        assert_eq!((found.total, found.hits.len() as u64), (left, left));
+    }
     kvs.shutdown().await;
 }

@@ -81,7 +81,7 @@ fn counts_what_does_not_fit(store: &Store) {
         .noted("1 of 2 records are left out");
     store
         .kvs("index status found")
-        .prints("documents\t1\nfields\tname: text, team: integer\ntable\ttransfers\nrecords\t2\n");
+        .prints("documents\t1\nfields\tname: text, team: integer\ntable\ttransfers\nrecords\t2\nskipped\t1\n");
 }
 
 /// Counts the entries in the directories of local index copies.

@@ -174,7 +174,9 @@ impl Hashes {
         for name in &names {
             let Some((values, lifetime)) = answers.next().await else { break };
             let lifetime = skip_unindexable(lifetime, name)?.flatten();
-            let record = lifetime.zip(skip_unindexable(values, name)?).map(|(lifetime, values)| {
+            let values = skip_unindexable(values, name)?;
+            let record = lifetime.map(|lifetime| {
+                let Some(values) = values else { return String::new() };
                 let values = values.into_iter().map(|value| value.map(|Bytes(value)| value));
                 schema.document(values.collect(), lifetime.end_ms)
             });
@@ -190,6 +192,21 @@ impl Hashes {
             }
         }
         Ok(records)
+    }
+
+    /// Returns those of `names` that belong to no hash.
+    pub(super) async fn deleted(&self, names: Vec<String>) -> Result<Vec<String>, SearchError> {
+        let stored = names.iter().map(|name| Arc::from(self.database.qualify(name.as_bytes())));
+        let commands = stored.map(|name| (name, Command::Hash(HashCommand::Lifetime))).collect();
+        let (mut lifetimes, mut deleted) =
+            (self.store.run_all::<Option<Lifetime>>(commands), Vec::new());
+        for name in names {
+            let Some(lifetime) = lifetimes.next().await else { break };
+            if skip_unindexable(lifetime, name.as_bytes())?.flatten().is_none() {
+                deleted.push(name);
+            }
+        }
+        Ok(deleted)
     }
 
     /// Clears the dirty keys that an index has applied.

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures_util::TryStreamExt;
 use kvs_consistency::{Command, Entities, Executor, Failure, TableCommand};
-use kvs_core::codec::JsonRecord;
+use kvs_core::codec::{Bytes, JsonRecord};
 use kvs_core::{CallOptions, DbaError, Outcome, Value};
 use kvs_search::{HashSchema, Moment, News, SearchError, Source};
 use kvs_sort::table::{Built, Changes, TableError, TableKey};
@@ -95,6 +96,26 @@ impl Source for Tables {
         self.ask(table, TableCommand::Seen { index, number, moment, last }).await.map_err(other)
     }
 
+    async fn deleted(
+        &self,
+        table: Option<&str>,
+        keys: Vec<String>,
+    ) -> Result<Vec<String>, SearchError> {
+        let Some(table) = table else { return Hashes::of(&self.0).deleted(keys).await };
+        let name = Arc::<[u8]>::from(table.as_bytes());
+        let get = |key: &String| {
+            Ok((name.clone(), Command::Table(TableCommand::Get { key: key_of(key)? })))
+        };
+        let gets = keys.iter().map(get).collect::<Result<_, DbaError>>()?;
+        let are_deleted = self.0.run_all::<Option<Bytes>>(gets).map_ok(|record| record.is_none());
+        let are_deleted: Vec<bool> = are_deleted.try_collect().await.map_err(other)?;
+        Ok(keys
+            .into_iter()
+            .zip(are_deleted)
+            .filter_map(|(key, is_deleted)| is_deleted.then_some(key))
+            .collect())
+    }
+
     async fn begin_hashes(
         &self,
         schema: &HashSchema,
@@ -134,4 +155,9 @@ fn text(key: &TableKey) -> String {
         Ok(Json::String(text)) if serde_json::from_str::<Json>(&text).is_err() => text,
         _ => key.to_string(),
     }
+}
+
+/// The inverse of [`text`].
+fn key_of(text: &str) -> Result<TableKey, DbaError> {
+    TableKey::new(&serde_json::from_str(text).unwrap_or_else(|_string| Json::from(text)))
 }

@@ -1,6 +1,6 @@
 //! `FT.INFO`: an index's definition and statistics.
 
-use kvs::search::Attribute;
+use kvs::search::{Attribute, HashQuery};
 use kvs_frontend::access::users::Right;
 
 use super::{CommandResult, Request, args, index, name, unknown};
@@ -40,7 +40,9 @@ pub(super) async fn info(call: &mut Call, request: Request) -> CommandResult {
     let name = self::name(name)?;
     let (index, schema) = index(call, &name).await?.ok_or_else(unknown)?;
     super::check_rights(call, Right::Read, &name, &schema)?;
-    let documents = index.len().await?;
+    let mut all = HashQuery::new("*");
+    all.limit = 0;
+    let (documents, skipped) = (index.search_hashes(all).await?.total, index.skipped().await?);
     let reply = &mut call.reply;
     reply.map(13 + REDISEARCH_STATS.len());
     reply.bulk("index_name");
@@ -63,7 +65,9 @@ pub(super) async fn info(call: &mut Call, request: Request) -> CommandResult {
     reply.count(documents);
     zeros(reply, &["max_doc_id", "num_terms", "num_records"]);
     zeros(reply, &REDISEARCH_STATS);
-    zeros(reply, &["hash_indexing_failures", "indexing"]);
+    reply.bulk("hash_indexing_failures");
+    reply.count(skipped);
+    zeros(reply, &["indexing"]);
     reply.bulk("percent_indexed");
     reply.bulk("1");
     for (name, stats) in [("gc_stats", &GC_STATS[..]), ("cursor_stats", &CURSOR_STATS)] {

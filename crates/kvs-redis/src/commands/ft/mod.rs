@@ -7,8 +7,6 @@ mod info;
 mod results;
 mod search;
 
-use std::time::Duration;
-
 use self::create::create;
 use self::info::info;
 use self::search::search;
@@ -26,8 +24,6 @@ use crate::wire::{CommandResult, ErrorReply, Request, shown};
 
 /// Maximum number of hashes that are read or deleted concurrently.
 const CONCURRENT_HASHES_MAX: usize = 64;
-/// How long to wait for the index to drop deleted hashes.
-const INDEX_LAG: Duration = Duration::from_millis(100);
 
 /// Opens an index of hashes and returns it with its schema, or `None` if it doesn't exist.
 async fn index(call: &Call, name: &str) -> Result<Option<(Index<Value>, HashSchema)>, SearchError> {
@@ -137,11 +133,7 @@ async fn delete_page(call: &Call, index: &Index<Value>) -> Result<bool, ErrorRep
     let is_found = !hits.is_empty();
     let hashes: Vec<_> = hits.into_iter().map(|hit| hash(call, hit.key.into())).collect();
     let removed = stream::iter(hashes).map(|hash| async move { hash.clear().await });
-    let removed: Vec<u64> = removed.buffer_unordered(CONCURRENT_HASHES_MAX).try_collect().await?;
-    if is_found && removed.iter().all(|fields| *fields == 0) {
-        // In a cluster, the index lags slightly behind the deletions.
-        tokio::time::sleep(INDEX_LAG).await;
-    }
+    let _: Vec<u64> = removed.buffer_unordered(CONCURRENT_HASHES_MAX).try_collect().await?;
     Ok(is_found)
 }
 

@@ -79,12 +79,15 @@ pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output
             let source = table.as_ref().zip(records);
             let source =
                 source.map(|(table, records)| format!("\ntable\t{table}\nrecords\t{records}"));
+            let skipped = index.skipped().await.map_err(kvs::Error::from)?;
+            let left_out =
+                if skipped > 0 { format!("\nskipped\t{skipped}") } else { String::new() };
             out.line(
                 format_args!(
-                    "documents\t{documents}\nfields\t{fields}{}",
+                    "documents\t{documents}\nfields\t{fields}{}{left_out}",
                     source.unwrap_or_default()
                 ),
-                &json!({ "documents": documents, "fields": fields, "table": table, "records": records, "analysis": analysis }),
+                &json!({ "documents": documents, "fields": fields, "table": table, "records": records, "skipped": skipped, "analysis": analysis }),
             )
         }
         IndexCommand::Rebuild { name } => {
