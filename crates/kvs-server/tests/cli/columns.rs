@@ -154,19 +154,37 @@ fn integers_of_any_size_are_printed_exactly() {
 }
 
 #[test]
-fn inferred_types_and_untyped_tables_keep_both_spellings_of_a_key() {
+fn only_an_untyped_table_keeps_both_spellings_of_a_key() {
     let (store, node) = Node::with_client();
     store.write("one.csv", "id,n\n7,1\n");
     store.kvs("table create inferred --key id").done();
     store.kvs("table put inferred one.csv").done();
     store.kvs("table create untyped --key id").done();
     node.redis("TABLE.PUT untyped 7 {}");
-    store.kvs("table create untyped --key id --type id=integer").noted("not converted");
     store.kvs("table create untyped --key id --type id=integer").done();
-    for table in ["inferred", "untyped"] {
+    for (table, expected) in [("inferred", json!([7])), ("untyped", json!([7, "7"]))] {
         node.redis(&format!(r#"TABLE.PUT {table} '"7"' {{}}"#));
-        assert_eq!(keys(&store, table), json!([7, "7"]));
+        assert_eq!(keys(&store, table), expected);
     }
+}
+
+#[test]
+fn a_type_that_stored_records_lack_is_refused() {
+    let (store, node) = Node::with_client();
+    store.write("zips.csv", "id,zip,day\n1,10001,2021-08-14\n");
+    store.kvs("table create t --key id --index zip").done();
+    store.kvs("table put t zips.csv").done();
+    let refusal = "records whose zip is not of the type string";
+    for command in
+        ["table create t --key id --type zip=string", "table put t zips.csv --type zip=string"]
+    {
+        store.kvs(command).failed(1, refusal);
+    }
+    assert!(node.redis("TABLE.CREATE t KEY id TYPE zip string").contains(refusal));
+    assert!(store.kvs("table query t zip=10001").done().text().contains("10001"));
+    store
+        .kvs("table create t --key id --type zip=number --type day=datetime --type new=date")
+        .done();
 }
 
 #[test]
@@ -174,7 +192,7 @@ fn imports_match_integer_keys_that_are_stored_as_strings() {
     let (store, node) = Node::with_client();
     store.kvs("table create t --key id --type n=integer").done();
     node.redis(r#"TABLE.PUT t 7 {} '"7"' {} '"8"' {}"#);
-    store.kvs("table create t --key id --type id=integer").noted("not converted");
+    store.kvs("table create t --key id --type id=integer").done();
     store.write("more.csv", "id,n\n8,1\n");
     store.kvs("table put t more.csv").done();
     assert_eq!(keys(&store, "t"), json!([7, "7", "8"]));

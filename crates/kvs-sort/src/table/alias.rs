@@ -1,4 +1,4 @@
-//! `7` and `"7"` name one record if the key of a typed table is a single column that is declared as numeric.
+//! `7` and `"7"` name one record if the key of a typed table is a single numeric column, whether declared or inferred.
 //!
 //! Other tables keep both keys apart. Their users may convert a record by putting `7` and deleting `"7"`.
 //!
@@ -19,7 +19,7 @@ impl State {
     pub(super) fn alias(&self, key: &[u8]) -> Option<TableKey> {
         let [name] = self.key.as_slice() else { return None };
         let column = self.columns.get(name)?;
-        if !(self.is_typed && column.is_declared && column.kind.is_numeric()) {
+        if !(self.is_typed && column.kind.is_numeric()) {
             return None;
         }
         let digits = |number: &Number| (!number.is_f64()).then(|| number.to_string());

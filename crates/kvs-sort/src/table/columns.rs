@@ -6,9 +6,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use kvs_core::codec::JsonRecord;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::index::FIELD_BYTES_MAX;
+use super::record::Object;
 use super::state::State;
 use super::{Table, TableError};
 
@@ -105,6 +108,54 @@ impl ColumnType {
     /// Returns whether this is [`Date`](Self::Date) or [`DateTime`](Self::DateTime).
     pub fn is_temporal(self) -> bool {
         matches!(self, Self::Date | Self::DateTime)
+    }
+
+    /// Returns whether a query of this type can find `value`.
+    fn is_type_of(self, value: &Value) -> bool {
+        let is_digit = |byte: &u8| byte.is_ascii_digit();
+        match (self, value) {
+            (Self::Integer, Value::Number(number)) => {
+                number.as_f64().is_some_and(|it| it.fract() == 0.0)
+            }
+            // An import stores an integer beyond 64 bits as a string.
+            (Self::Integer | Self::Number, Value::String(text)) => {
+                let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
+                let is_short = text.parse::<i64>().is_ok() || text.parse::<u64>().is_ok();
+                !is_short && !digits.is_empty() && digits.iter().all(is_digit)
+            }
+            (Self::Date | Self::DateTime, Value::String(text)) => {
+                let Some(([a, b, c, d, b'-', e, f, b'-', g, h], time)) =
+                    text.as_bytes().split_first_chunk::<10>()
+                else {
+                    return false;
+                };
+                [a, b, c, d, e, f, g, h].into_iter().all(is_digit)
+                    && time.first().is_none_or(|mark| *mark == b'T' && self == Self::DateTime)
+            }
+            (Self::Number, Value::Number(_))
+            | (Self::Boolean, Value::Bool(_))
+            | (Self::String, Value::String(_)) => true,
+            _ => false,
+        }
+    }
+}
+
+impl Columns {
+    /// Returns the first column in which `record` has a value of another type than the column's.
+    ///
+    /// ```
+    /// use kvs_core::codec::JsonRecord;
+    /// use kvs_sort::table::{Column, ColumnType, Columns};
+    ///
+    /// let mut columns = Columns::default();
+    /// columns.types.insert("zip".to_owned(), Column::declared(ColumnType::String));
+    /// let record = JsonRecord { version: 1, text: r#"{"zip":10001}"#.to_owned() };
+    /// assert_eq!(columns.misfit(&record), Some(("zip", ColumnType::String)));
+    /// ```
+    pub fn misfit(&self, record: &JsonRecord) -> Option<(&str, ColumnType)> {
+        let object = Object::parse(&record.text).ok()?;
+        let mut types = self.types.iter().map(|(name, column)| (name.as_str(), column.kind));
+        types.find(|(name, kind)| !object.values(name).into_iter().all(|it| kind.is_type_of(it)))
     }
 }
 

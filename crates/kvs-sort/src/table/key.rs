@@ -12,7 +12,7 @@ const WHAT: &str = "key of a record";
 /// The primary key of a record: a number, a string, a boolean, or a list or tuple of these.
 ///
 /// Keys sort by value. The number 7 is the same key in every numeric type. If the key of a [typed](super::Columns) table is one
-/// column that is declared as numeric, `7` and `"7"` name the same record, which keeps the key that it was created with.
+/// numeric column, `7` and `"7"` name the same record, which keeps the key that it was created with.
 ///
 /// ```
 /// use kvs_sort::table::TableKey;

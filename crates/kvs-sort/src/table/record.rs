@@ -29,6 +29,11 @@ impl<'a> Object<'a> {
             Err(error) => Err(format!("it isn't valid JSON: {error}")),
         }
     }
+
+    /// Returns the values in a column, including the items of lists.
+    pub(super) fn values(&self, column: &str) -> Vec<&Value> {
+        Gathered::new(&self.value, column, true).values
+    }
 }
 
 /// The exact terms of a record's values in the fields of an index.

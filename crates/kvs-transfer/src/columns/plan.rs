@@ -268,7 +268,8 @@ impl Survey {
         let stored = known.filter(|_| self.known.has_records);
         if let Some(stored) =
             stored.map(|stored| stored.kind).filter(|stored| *stored != column.kind)
-            && !(stored.is_numeric() && column.kind.is_numeric())
+            && stored.is_temporal()
+            && column.kind.is_temporal()
         {
             notes.push(format!(
                 "records that this file doesn't replace keep {name} as {}",

@@ -141,7 +141,7 @@ pub async fn canonical_key(
     columns: &Columns,
     key: &Value,
 ) -> Result<Value, TableError> {
-    let is_numeric = |name: &String| columns.types.get(name).is_some_and(is_declared_numeric);
+    let is_numeric = |name: &String| columns.types.get(name).is_some_and(|it| it.kind.is_numeric());
     match key.is_string() && columns.key.iter().any(is_numeric) {
         true => table.canonical_key(key).await,
         false => Ok(key.clone()),

@@ -6,6 +6,7 @@ mod versions;
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
+use futures_util::TryStreamExt;
 use kvs_core::codec::ordered::KeyOf;
 use kvs_core::codec::{Bytes, JsonRecord, Record};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
@@ -194,10 +195,10 @@ where
     }
 
     /// Stores the types of these columns. Front ends convert the text of imports and queries to these types. This handle
-    /// doesn't: it stores records as they are. In a typed table, declaring the key column as numeric makes `7` and `"7"` name
+    /// doesn't: it stores records as they are. In a typed table, a numeric key column makes `7` and `"7"` name
     /// one record for every client.
     ///
-    /// It is safe to repeat, and ignores the command id.
+    /// Declaring a new type reads all records first. It is safe to repeat, and ignores the command id.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -216,8 +217,38 @@ where
     /// ```
     ///
     /// # Errors
-    /// [`Declaration`](TableError::Declaration) if a type conflicts with the stored one.
+    /// [`Declaration`](TableError::Declaration) if a type conflicts with the stored one, or if a record has a value of another
+    /// type than a newly declared one, which queries would miss.
     pub async fn declare_columns(
+        &self,
+        types: &BTreeMap<String, Column>,
+    ) -> Result<(), TableError> {
+        let stored = self.columns().await?.unwrap_or_default().types;
+        let mut changed = Columns::default();
+        changed.types.clone_from(types);
+        changed.types.retain(|name, new| {
+            new.is_declared && stored.get(name).is_none_or(|old| old.kind != new.kind)
+        });
+        if !changed.types.is_empty() {
+            let json = Table::<serde_json::Value, JsonRecord>::new(self.entity.without_command());
+            let mut rows = json.all().stream();
+            while let Some(row) = rows.try_next().await? {
+                if let Some((column, kind)) = changed.misfit(&row.record) {
+                    let name = String::from_utf8_lossy(self.entity.name()).into_owned();
+                    let problem = format!(
+                        "it has records whose {column} is not of the type {kind}, and queries would miss them; \
+                         load the records into a new table with that type"
+                    );
+                    return Err(TableError::Declaration { name, problem });
+                }
+            }
+        }
+        self.restore_columns(types).await
+    }
+
+    /// Like [`declare_columns`](Self::declare_columns), but doesn't check the records. Use it to copy the types of a table
+    /// together with its records.
+    pub async fn restore_columns(
         &self,
         types: &BTreeMap<String, Column>,
     ) -> Result<(), TableError> {

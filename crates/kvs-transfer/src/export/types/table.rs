@@ -264,15 +264,15 @@ impl Importer for Records {
             let stored = self.table.columns().await?.unwrap_or_default();
             match stored.types.get(name) {
                 Some(column) if !column.kind.is_numeric() => {}
-                Some(column) if column.is_declared => {
+                Some(_) => {
                     let note = format!(
                         "the file has both numbers and strings as keys, and {name} is numeric, so \"7\" can \
                          replace 7; to keep both records, import the file into a new table"
                     );
                     self.notes.insert(name.clone(), note);
                 }
-                // A declared numeric type would merge `7` and `"7"`, so `finish` declares it.
-                _ => {
+                // A numeric type would merge `7` and `"7"`, so `finish` declares it.
+                None => {
                     columns.remove(name);
                 }
             }
@@ -290,7 +290,7 @@ impl Importer for Records {
     async fn finish(&mut self) -> Result<Vec<String>> {
         let is_deferred = !self.declaration.typed || self.spellings.lock().is_mixed();
         if is_deferred && !self.declaration.columns.is_empty() {
-            self.table.declare_columns(&self.declaration.columns).await?;
+            self.table.restore_columns(&self.declaration.columns).await?;
         }
         Ok(self.notes.values().cloned().collect())
     }

@@ -35,9 +35,6 @@ use filter::{Condition, Predicate, as_json, as_text, select_index};
 /// The number of records that are aligned together as one printed table.
 const SCREEN_ROWS: usize = 1_000;
 
-const NOT_CONVERTED: &str = "warning: the stored records were not converted to the new types, so queries may miss them. \
-                             Load them again";
-
 type Records = Table<Value, JsonRecord>;
 
 pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output) -> Result {
@@ -48,15 +45,7 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
             let indexes = unique.into_iter().fold(indexes, |all, FieldNames(it)| all.unique(it));
             let table = declare(&target.open_or_create().await?, &name, &indexes, out).await?;
             if !types.types.is_empty() {
-                let old = table.columns().await?.unwrap_or_default().types;
-                let new = BTreeMap::from_iter(types.types);
-                table.declare_columns(&new).await?;
-                let is_changed = new
-                    .iter()
-                    .any(|(name, column)| old.get(name).map(|it| it.kind) != Some(column.kind));
-                if is_changed && table.len().await.is_ok_and(|records| records > 0) {
-                    message::note(NOT_CONVERTED, out.is_json());
-                }
+                table.declare_columns(&BTreeMap::from_iter(types.types)).await?;
             }
             out.quiet(&json!({ "table": name }))
         }
