@@ -343,6 +343,7 @@ await page.getByRole("link", { name: "first.zip" }).waitFor();
 await fits();
 
 // The archives of the schedule are listed, and can be loaded.
+await page.getByLabel("If the cluster has data").selectOption("merge");
 const asked = page.waitForEvent("dialog");
 await page.getByRole("button", { name: /^Load kvs-/ }).first().click();
 assert.match((await asked).message(), /into cluster kvs \(ID [0-9a-f]{12}\)\?/);

@@ -149,7 +149,7 @@ impl Jobs {
         let warning = match (job.state, job.job) {
             (State::Running, JobKind::Save | JobKind::Compact) => None,
             (State::Running, JobKind::Load) => Some(
-                "the archive may be only partly loaded; load it again. If a load with `replace` has left the cluster read-only, repeat it or run `kvs dump abort`",
+                "the archive may be only partly loaded, and the cluster then stays read-only; repeat the load (with `replace` if the cluster was empty before), or run `kvs dump abort`",
             ),
             _ => return Err(conflict("the job has already finished")),
         };

@@ -59,13 +59,25 @@ impl StoreArgs {
 
     /// Opens an existing store for a command that reads or deletes.
     pub async fn open(&self) -> Result<Kvs> {
+        self.check_exists()?;
+        self.open_in(self.dir()).await
+    }
+
+    /// Fails unless the data directory has a store.
+    pub fn check_exists(&self) -> Result {
         self.check_persistent()?;
         let dir = self.dir();
         if !Options::exists(dir)? {
             let dir = dir.display();
             return Err(Failure::Refused(format!("there is no store in {dir} (--data-dir)")));
         }
-        self.open_in(dir).await
+        Ok(())
+    }
+
+    /// Opens the store even if a restore has left it incomplete, creating it if necessary.
+    pub async fn open_for_restore(&self) -> Result<Kvs> {
+        self.check_persistent()?;
+        Ok(self.options().allow_incomplete(true).open(self.dir()).await?)
     }
 
     /// Defaults the data directory to `demo-data/<prefix><backend>`.

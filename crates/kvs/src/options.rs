@@ -103,6 +103,7 @@ pub struct Options {
     cache_bytes: Option<usize>,
     write_buffer_bytes: Option<usize>,
     counts: bool,
+    allow_incomplete: bool,
 }
 
 impl Options {
@@ -145,6 +146,22 @@ impl Options {
         Self { counts, ..self }
     }
 
+    /// Sets whether a store opens although a [restore](crate::Kvs::restore) has left its data incomplete. Use it to repeat that
+    /// restore, or to [abort](crate::Kvs::abort_restore) it.
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// # let dir = tempfile::tempdir().unwrap();
+    /// let options = kvs::Options::new().allow_incomplete(true);
+    /// # let options = options.backend(kvs::Backend::Memory);
+    /// options.open(&dir).await?.abort_restore().await?;
+    /// # Ok::<(), kvs::Error>(()) }).unwrap();
+    /// ```
+    #[must_use]
+    pub fn allow_incomplete(self, allow_incomplete: bool) -> Self {
+        Self { allow_incomplete, ..self }
+    }
+
     /// Returns whether the directory `dir` holds a store. Creates nothing.
     ///
     /// # Errors
@@ -157,12 +174,16 @@ impl Options {
     ///
     /// # Errors
     /// Fails, without changing anything, if the directory is already open, or holds unrelated files, another backend's
-    /// data, corrupt data or a cluster node's data. The error says which.
+    /// data, corrupt data, a cluster node's data or that of an unfinished restore. The error says which.
     pub async fn open(&self, dir: impl AsRef<Path>) -> Result<crate::Kvs> {
         let (this, dir) = (self.clone(), dir.as_ref().to_owned());
-        let store = kvs_core::env::blocking(move || this.open_store(&dir)).await?;
+        let path = dir.clone();
+        let store = kvs_core::env::blocking(move || this.open_store(&path)).await?;
         if store.raw().holds(RowKind::Meta).await? {
             return Err(Error::NodeFolder);
+        }
+        if !self.allow_incomplete {
+            crate::archive::check_restored(&store, &dir).await?;
         }
         // If writes were lost, the operator has accepted that by now, so clear the marker.
         store.forget_loss()?;

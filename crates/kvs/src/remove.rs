@@ -54,11 +54,7 @@ impl Kvs {
     /// Fails if the user may not delete the key of a directory, which is the last step of removing it.
     ///
     /// The attempt deletes only an empty directory: a server checks permissions first, and then refuses a directory with files.
-    pub(crate) async fn check_may_remove_directory(
-        &self,
-        name: &[u8],
-        options: &CallOptions,
-    ) -> Result<()> {
+    async fn check_may_remove_directory(&self, name: &[u8], options: &CallOptions) -> Result<()> {
         // With the caller's id, the real deletion would get this attempt's stored refusal.
         let mut options = options.clone();
         (options.command, options.idempotency_key) = (None, None);

@@ -35,11 +35,15 @@ struct StartRequest {
     #[serde(default)]
     online: bool,
     /// Whether a save may replace an existing archive, or whether a load first deletes the current data: all of it, or what
-    /// `name` or `prefix` selects. The cluster is read-only during such a load.
+    /// `name` or `prefix` selects.
     #[serde(default)]
     replace: bool,
-    /// Whether a load replaces the cluster's users with the archive's. By default, only a load of the whole archive does so:
-    /// if the cluster has never had users, or with `replace` if the archive doesn't have this cluster's ID.
+    /// Whether a load of the whole archive overwrites its keys in a cluster that has data, and keeps all others. That can undo
+    /// a part of a transaction. Without `merge`, `replace`, `name` or `prefix`, a load needs an empty cluster.
+    #[serde(default)]
+    merge: bool,
+    /// Whether a load replaces the cluster's users with the archive's. By default, only a load of the whole archive does so,
+    /// and only if the cluster has never had users.
     replace_users: Option<bool>,
     /// The only key that a load restores.
     name: Option<String>,
@@ -53,7 +57,7 @@ struct StartRequest {
 impl StartRequest {
     /// Checks that the options fit the job, and returns those of a load.
     fn restore_options(&self) -> ApiResult<RestoreOptions> {
-        let mut options = RestoreOptions::default().replace(self.replace);
+        let mut options = RestoreOptions::default().replace(self.replace).merge(self.merge);
         if let Some(replace_users) = self.replace_users {
             options = options.replace_users(replace_users);
         }
@@ -63,6 +67,9 @@ impl StartRequest {
             }
             (job, ..) if self.replace_users.is_some() && job != JobKind::Load => {
                 "`replace_users` applies only to load jobs"
+            }
+            (job, ..) if self.merge && (job != JobKind::Load || self.replace) => {
+                "`merge` applies only to load jobs without `replace`"
             }
             (JobKind::Compact, ..) if self.replace => {
                 "`replace` applies only to save and load jobs"
@@ -148,7 +155,7 @@ async fn stop(State(app): State<App>, InPath(id): InPath<u64>) -> ApiResult<Json
 /// Returns the routes. A test runs their examples in this order.
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        Route::post("/v1/jobs", "start_job", "Starts a job: `save` the cluster to an archive, `load` an archive, or `compact` this node. Saving over an existing archive needs `replace`. A cluster that can't take snapshots refuses writes during a save, unless `online` is true", start)
+        Route::post("/v1/jobs", "start_job", "Starts a job: `save` the cluster to an archive, `load` an archive, or `compact` this node. Saving over an existing archive needs `replace`. Loading into a cluster that has data needs `replace`, `merge`, `name` or `prefix`. A cluster that can't take snapshots refuses writes during a save, unless `online` is true", start)
             .example_body(r#"{"job":"save","archive":"monday.zip"}"#)
             .example_response(202, r#"{"id":1,"job":"save","archive":"monday.zip","state":"running","rows":0,"total":null,"started_ms":1,"ended_ms":null,"error":null}"#),
         Route::get("/v1/jobs", "list_jobs", "Lists all jobs, newest first", list)

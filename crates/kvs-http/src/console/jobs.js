@@ -2,7 +2,7 @@
 
 import { get, path, post, remove } from "./api.js";
 import { backupDetails } from "./backups.js";
-import { button, bytes, duration, field, form, make, removeButton, panel, quiet, table, time, update } from "./dom.js";
+import { button, bytes, duration, field, form, make, option, removeButton, panel, quiet, table, time, update } from "./dom.js";
 import { loader } from "./loader.js";
 import { user } from "./session.js";
 
@@ -33,19 +33,30 @@ async function clusterName() {
   return cluster_id ? `cluster ${cluster_name} (ID ${cluster_id.replaceAll("-", "").slice(0, 12)})` : "this store";
 }
 
-const loadButton = (name, start, then) => button("Load", async () => {
-  if (!confirm(`Load ${name} into ${await clusterName()}? Existing data with the same names will be overwritten. A cluster that has users keeps them.`)) return;
-  await start();
+/** What a load can do with the cluster's data: the option of the job, its label, and its consequence. */
+const LOAD_MODES = {
+  "": ["Refuse to load", "The load fails if the cluster has data."],
+  replace: ["Replace all of it", "ALL CURRENT DATA WILL BE DELETED."],
+  merge: ["Merge with it", "The archive's keys will be overwritten, and all others stay. That can undo a part of a transaction."],
+};
+
+/** `mode` is the page's choice among `LOAD_MODES`, and `start` gets the options of the job. */
+const loadButton = (name, mode, start, then) => button("Load", async () => {
+  const chosen = mode.value;
+  if (!confirm(`Load ${name} into ${await clusterName()}? ${LOAD_MODES[chosen][1]} The cluster is closed during the load, and keeps its users.`)) return;
+  await start(chosen ? { [chosen]: true } : {});
+  mode.value = "";
   await then();
 }, { "aria-label": `Load ${name}` });
 
 /** The panel of the archives at the schedule's destination. S3 charges for listings, so `follow` reads one only after a backup. */
-function storedBackups(then) {
+function storedBackups(mode, then) {
+  const start = (name, options) => post(`/console/api/backups/${encodeURIComponent(name)}/load?${new URLSearchParams(options)}`);
   const list = loader("The list of archives", async () => {
     const { archives, total } = await get("/console/api/backups");
     const clusters = new Set(archives.map((it) => it.cluster_id).filter(Boolean)).size;
     const row = ({ name, size, time_ms }) => [make("code", {}, name), bytes(size), time(time_ms),
-      make("div", { class: "actions" }, loadButton(name, () => post(`/console/api/backups/${encodeURIComponent(name)}/load`), then))];
+      make("div", { class: "actions" }, loadButton(name, mode, (options) => start(name, options), then))];
     return [
       clusters > 1 && make("p", { class: "fair" }, `These backups are from ${clusters} clusters. A cluster that lost its data has a new ID, and its backups may be empty.`),
       total ? table(["Archive", "#Size", "#Saved", ""], archives.map(row)) : quiet("There are no archives yet."),
@@ -72,6 +83,7 @@ export function show(view) {
   const archives = make("div", {});
   const name = make("input", { name: "archive", required: true, pattern: "[A-Za-z0-9_\\-][A-Za-z0-9._\\-]*", value: defaultName() });
   const online = make("input", { type: "checkbox" });
+  const mode = make("select", { name: "mode" }, Object.entries(LOAD_MODES).map(([value, [label]]) => option(value, label)));
   const start = (job, archive, more) => post("/v1/jobs", JSON.stringify({ job, archive, ...more }));
 
   const refresh = async () => {
@@ -87,11 +99,11 @@ export function show(view) {
     update(archives, make("div", {}, files.length ? table(["Archive", "#Size", "#Saved", ""], files.map((file) => [
       user.admin ? make("a", { href: path("archives", file.name), download: file.name }, file.name) : file.name,
       bytes(file.size), time(file.modified_ms),
-      make("div", { class: "actions" }, loadButton(file.name, () => start("load", file.name), refresh), removeButton(file.name, () => remove(path("archives", file.name)), refresh)),
+      make("div", { class: "actions" }, loadButton(file.name, mode, (options) => start("load", file.name, options), refresh), removeButton(file.name, () => remove(path("archives", file.name)), refresh)),
     ])) : make("p", { class: "quiet" }, "There are no archives on this node.")));
   };
 
-  const [scheduled, stored] = [make("div", {}), storedBackups(refresh)];
+  const [scheduled, stored] = [make("div", {}), storedBackups(mode, refresh)];
   const refreshSchedule = async () => {
     const status = await get("/v1/backups");
     update(scheduled, make("div", {}, backupDetails(status)));
@@ -105,6 +117,7 @@ export function show(view) {
       make("p", { class: "quiet" }, "The backup continues when this page is closed, and is stored on this node. Writes continue too. Only a cluster that can't take snapshots blocks them; if you forbid that, its backup is not point-in-time.")),
     panel("Jobs", jobs, make("div", { class: "row" },
       button("Compact (reclaim disk space)", async () => { await start("compact"); await refresh(); }))),
+    !user.admin ? null : panel("Restoring", field("If the cluster has data", mode, false)),
     stored.element, make("div", { class: "cards" }, panel("Archives on this node", archives))));
   return { refresh: () => Promise.all([refresh(), refreshSchedule()]) };
 }

@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 use crate::app::App;
 use crate::archive_dir::path;
 use crate::jobs::{self, Job, JobKind};
-use crate::request::{Path, Store};
+use crate::request::{Parameters, Path, Store};
 use crate::response::{Accepted, ApiError, ApiResult, Json};
 
 /// The maximum number of archives in a listing.
@@ -81,12 +81,18 @@ pub(super) async fn list(State(app): State<App>) -> ApiResult<Json<StoredBackups
     Ok(Json(StoredBackups { archives, total }))
 }
 
-/// Starts a job that fetches an archive, and merges it into the cluster's data.
+/// Starts a job that fetches an archive, and restores it.
 pub(super) async fn load(
     State(app): State<App>,
     Store(kvs): Store,
     Path(name): Path<String>,
+    mut parameters: Parameters,
 ) -> ApiResult<Accepted<Job>> {
+    let (replace, merge) = (parameters.flag("replace")?, parameters.flag("merge")?);
+    if replace && merge {
+        return Err(ApiError::bad_request("choose either `replace` or `merge`"));
+    }
+    let options = RestoreOptions::default().replace(replace).merge(merge);
     let (location, s3, keys) = destination(&app)?;
     // Rejects a name that would leave the destination.
     path(&app.archives, &name)?;
@@ -98,7 +104,6 @@ pub(super) async fn load(
             let local = fetched.map_err(|error| one_line(&error))?;
             let decrypted = local.decrypt(keys.as_ref(), ready(reserve)).await;
             let local = decrypted.map_err(|error| one_line(&error))?;
-            let options = RestoreOptions::default();
             let loaded = jobs::load(&kvs, &users, local.path().to_owned(), &options, report).await;
             loaded.map_err(|error| one_line(&local.explain(error)))
         })

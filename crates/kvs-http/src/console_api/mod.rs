@@ -42,6 +42,10 @@ pub(crate) fn routes() -> Vec<Route> {
             "Starts a load job",
             backups::load,
         )
+        .with(&[
+            Parameter::flag("replace", "deletes the current data first"),
+            Parameter::flag("merge", "overwrites the archive's keys, and keeps all others"),
+        ])
         .without_database(),
     ]
 }

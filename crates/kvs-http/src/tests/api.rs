@@ -80,6 +80,14 @@ async fn a_backup_job_round_trips() {
     assert_eq!(run_job(&at, r#"{"job":"load","archive":"a.zip"}"#).await["state"], "done");
     assert_eq!(ask(&at, "get", "/v1/records/greeting", "", "").await.2, "hello");
 
+    assert_eq!(ask(&at, "put", "/v1/records/greeting", "", "newer").await.0, 204);
+    let refused = run_job(&at, r#"{"job":"load","archive":"a.zip"}"#).await;
+    assert!(refused["error"].as_str().unwrap().contains("already has data"), "{refused}");
+    assert_eq!(ask(&at, "get", "/v1/records/greeting", "", "").await.2, "newer");
+    let merged = run_job(&at, r#"{"job":"load","archive":"a.zip","merge":true}"#).await;
+    assert_eq!(merged["state"], "done");
+    assert_eq!(ask(&at, "get", "/v1/records/greeting", "", "").await.2, "hello");
+
     for wrong in
         [r#"{"job":"load","archive":"../data"}"#, r#"{"job":"save"}"#, r#"{"job":"explode"}"#, "{"]
     {

@@ -122,7 +122,12 @@ async fn a_load_job_takes_a_name_or_a_prefix() {
     let (_directory, at) = node().await;
     assert_eq!(run_job(&at, r#"{"job":"save","archive":"a.zip"}"#).await["state"], "done");
     let load = |options: &str| format!(r#"{{"job":"load","archive":"a.zip",{options}}}"#);
-    for wrong in [r#""name":"a","prefix":"a""#, r#""db":1"#, r#""online":true"#] {
+    for wrong in [
+        r#""name":"a","prefix":"a""#,
+        r#""db":1"#,
+        r#""online":true"#,
+        r#""merge":true,"replace":true"#,
+    ] {
         expect(&at, ("post", "/v1/jobs", "", &load(wrong)), 400, "").await;
     }
     let error =

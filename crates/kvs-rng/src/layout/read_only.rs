@@ -32,7 +32,7 @@ impl fmt::Display for Saver {
         if self.is_interrupted() {
             write!(
                 to,
-                "the ring is read-only after an {name}; run `kvs dump load --replace` again, or keep the incomplete data with `kvs dump abort`"
+                "the ring is read-only after an {name}; repeat that restore (with --replace if the cluster was empty before it), or keep the incomplete data with `kvs dump abort`"
             )
         } else if self.is_restore() {
             write!(to, "the ring is read-only during a {name}; retry when it has finished")

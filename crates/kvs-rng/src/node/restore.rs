@@ -48,7 +48,7 @@ impl Node {
             }
         }
         let name = |me: &str| Saver::restore_name(&format!("{client}, through {me}"), is_partial);
-        self.block_writes(id, "a replacing restore", name).await
+        self.block_writes(id, "a restore", name).await
     }
 
     /// Resumes writes once the restore `id` has written everything. Safe to repeat.

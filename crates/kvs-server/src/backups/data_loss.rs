@@ -4,8 +4,6 @@
 
 use std::io::{self, ErrorKind};
 
-use futures_util::TryStreamExt;
-use kvs::{Database, DbaError};
 use kvs_frontend::error::Failure;
 use kvs_frontend::message::one_line;
 use kvs_frontend::status::backups::{BackupNotice, GoodBackup};
@@ -93,7 +91,7 @@ impl Runner {
         if self.chain.is_some() || status.last_good.is_some() {
             return Ok(None);
         }
-        let has_data = self.has_data().await;
+        let has_data = self.kvs.has_data().await;
         if matches!(has_data, Ok(true)) {
             return Ok(None);
         }
@@ -117,17 +115,6 @@ impl Runner {
             ErrorKind::NotFound | ErrorKind::PermissionDenied => Ok(Vec::new()),
             _ => Err(io::Error::other(one_line(&failure))),
         })
-    }
-
-    /// Returns whether the store has a record or a key. The servers' own registers have an empty key.
-    async fn has_data(&self) -> Result<bool, DbaError> {
-        let mut names = self.kvs.entities().all_databases().names("");
-        while let Some(found) = names.try_next().await? {
-            if !Database::split(&found.name).1.is_empty() {
-                return Ok(true);
-            }
-        }
-        Ok(self.kvs.keys(b"").try_next().await?.is_some())
     }
 }
 

@@ -66,6 +66,14 @@ impl Target {
         Ok(self.select(kvs))
     }
 
+    /// Like [`open_or_create`](Self::open_or_create), but also opens an embedded store that a restore has left incomplete.
+    pub(crate) async fn open_for_restore(&self) -> Result<Kvs> {
+        match self.connect.is_empty() {
+            true => Ok(self.select(self.store.open_for_restore().await?)),
+            false => self.open().await,
+        }
+    }
+
     /// Returns the guard for the server's disk. It guards nothing without a server, or if the server can't be asked.
     pub(crate) async fn reserve_guard(&self) -> ReserveGuard {
         if self.connect.is_empty() {

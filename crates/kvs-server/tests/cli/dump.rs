@@ -54,8 +54,9 @@ fn a_saved_store_loads_into_another() {
     let loaded = other.kvs("dump load all.zip").done();
     assert_eq!(loaded.text(), format!("loaded {rows} rows\n"));
     other.play(EVERYTHING);
-    // Loading again overwrites the later changes.
-    assert_eq!(other.kvs("--json dump load all.zip").done().json(), saved);
+    // Loading again would overwrite the later changes.
+    other.kvs("dump load all.zip").failed(1, "already has data, so nothing was changed");
+    assert_eq!(other.kvs("--json dump load all.zip --merge").done().json(), saved);
     other.play(EVERYTHING);
     store.play(EVERYTHING);
 }

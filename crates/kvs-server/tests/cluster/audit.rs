@@ -78,7 +78,7 @@ fn administrative_requests_and_refusals_are_logged_without_secrets() {
     let archive = archive.to_str().unwrap();
     for (step, expected) in [
         (&["save", archive][..], r#"command="RING.SNAPSHOT" arguments=["TAKE"]"#),
-        (&["load", archive], r#"command="ENTITY.EXEC" arguments=["load keys"]"#),
+        (&["load", archive, "--name", "key"], r#"command="ENTITY.EXEC" arguments=["load keys"]"#),
         (
             &["load", archive, "--replace", "--delete-current-data"],
             r#"command="RING.RESTORE" arguments=["begin"]"#,

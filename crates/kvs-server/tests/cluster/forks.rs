@@ -161,7 +161,7 @@ fn a_clone_forks_the_backup_until_a_side_is_chosen() {
     assert_fails(&backups.dump("resolve . --chain 99"), "has no chain 99");
     assert_eq!(backups.json(&format!("resolve . --chain {real}"))[0]["abandoned"], json!([cloned]));
     assert_eq!(backups.json("verify .")[0]["forks"], json!([]));
-    stdout_of(backups.load("--until latest", &fresh));
+    stdout_of(backups.load("--until latest --merge", &fresh));
     assert_eq!(coins(&fresh), "real");
 }
 

@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::history::shown;
 use crate::load::Written;
 use crate::membership::assert_nothing_lost;
-use crate::{retry, until, until_contains, until_some};
+use crate::{until_contains, until_some, until_true};
 
 #[test]
 #[ignore = "takes a minute: cargo xtask test --thorough"]
@@ -85,14 +85,13 @@ fn record(n: u64) -> (String, String) {
     (format!("record-{n:03}"), format!("{n:01000}"))
 }
 
-/// Starts a restore, and returns its process once it has restored `record` and is still running.
-fn start_restore(cluster: &Cluster, file: &str, record: &str) -> Child {
-    let mut client = cluster[0].client();
+/// Starts a restore, and returns its process once it has closed the keys and is still running.
+fn start_restore(cluster: &Cluster, words: &[&str]) -> Child {
     let load = || {
-        retry(&format!("{record} isn't deleted"), || client.delete(record));
-        let mut load = cluster.command_line(&["dump", "load", file]);
+        let mut load = cluster.command_line(words);
         let mut loader = load.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        until(|| format!("{record} isn't loaded"), || client.get(record).ok().flatten());
+        let is_closed = || cluster[0].redis("GET absent").contains("the data is incomplete");
+        until_true("the keys stay open", || is_closed() || loader.try_wait().unwrap().is_some());
         loader.try_wait().unwrap().is_none().then_some(loader)
     };
     until_some("every restore finishes too quickly", load)
@@ -115,17 +114,13 @@ fn an_interrupted_restore_can_be_repeated() {
         kvs.save(&file, |_| {}).await.unwrap();
     });
 
-    let (first, last) = (record(0).0, record(RECORDS - 1).0);
-    let mut loader = start_restore(&cluster, &file, &first);
-    loader.kill().unwrap();
-    loader.wait().unwrap();
-    // The feed is restored after the records.
-    let mut loader = start_restore(&cluster, &file, &last);
+    let words = ["dump", "load", &file, "--merge"];
+    let mut loader = start_restore(&cluster, &words);
     cluster[1].kill();
     // The restore may fail over or give up; the next one must cope with either result.
     loader.wait().unwrap();
     cluster.start_node(1);
-    cluster.run(&["dump", "load", &file]);
+    cluster.run(&words);
 
     Written::of((0..RECORDS).map(record)).assert_readable_on(&cluster.resp_addrs());
     let mut newest_first: Vec<(u64, String)> = (1..).zip(posts).collect();

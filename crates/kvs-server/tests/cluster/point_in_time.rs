@@ -287,7 +287,7 @@ fn an_unusable_backup_is_refused_by_name_before_anything_changes() {
         1,
         ".zip is missing",
     );
-    let loaded = primary.json(&format!("dump load {shipped} --cluster {id}")).remove(0);
+    let loaded = primary.json(&format!("dump load {shipped} --cluster {id} --merge")).remove(0);
     assert_eq!(loaded["time_ms"], span["until_ms"]);
     assert_eq!(primary.node.client().retry::<u64>(cmd("GET").arg("coins")), 1);
 }

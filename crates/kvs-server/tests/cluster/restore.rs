@@ -160,23 +160,23 @@ fn a_restore_says_whether_it_kept_the_users() {
     cluster.run(&["dump", "save", &file]);
     send("ACL DELUSER former\r\nACL SETUSER newer on >fresh ~* +@all");
 
-    assert!(load(&[]).contains("users: kept"));
+    assert!(load(&["--merge"]).contains("users: kept"));
     let replace = ["--replace", "--delete-current-data", "--json"];
     assert!(load(&replace).contains(r#""users":"kept""#));
     assert!(logs_in("newer fresh") && !logs_in("former leaked"));
     assert_fails(&cluster.output(&["dump", "load", &file, "--replace"]), "--replace-users");
 
-    assert!(load(&["--replace-users"]).contains("users: replaced"));
+    assert!(load(&["--merge", "--replace-users"]).contains("users: replaced"));
     assert!(logs_in("former leaked"));
     assert!(!logs_in("newer fresh"));
 
-    assert!(load(&["--replace-users", "--json"]).contains(r#""warning":"#));
+    assert!(load(&["--merge", "--replace-users", "--json"]).contains(r#""warning":"#));
 
     // Removing the last user revokes its password too.
     send("ACL DELUSER former");
-    let output = load(&[]);
+    let output = load(&["--merge"]);
     assert!(output.contains("users: kept") && !output.contains("warning"), "{output}");
     assert!(!logs_in("former leaked"));
-    let output = load(&["--replace-users"]);
+    let output = load(&["--merge", "--replace-users"]);
     assert!(output.contains("users: loaded") && output.contains("revoke them again"));
 }

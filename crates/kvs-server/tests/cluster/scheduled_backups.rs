@@ -148,14 +148,15 @@ fn a_cluster_that_restarts_empty_keeps_its_predecessors_backups() {
     let first = next_backup(&node)["location"].as_str().unwrap().to_owned();
     until_true(&format!("{first} is not deleted"), || !list(&node, to).contains(&first));
     assert!(list(&node, to).starts_with(&before));
-    run(&node, &["dump", "load", before.last().unwrap()]);
+    run(&node, &["dump", "load", before.last().unwrap(), "--merge"]);
     assert_eq!(run(&node, &["get", "greeting"]), "hello\n");
 
     // The console lists and loads the same archive.
     let name = before.last().unwrap().rsplit('/').next().unwrap();
     node.wait_for_http("/console/api/backups", name);
     run(&node, &["delete", "greeting"]);
-    let post = |name: &str| node.request(&format!("POST /console/api/backups/{name}/load"), "", "");
+    let post =
+        |name: &str| node.request(&format!("POST /console/api/backups/{name}/load?merge"), "", "");
     assert!(post("..%2Fother.zip").contains("invalid archive name"));
     assert!(post(name).contains(r#""job":"load""#));
     node.wait_for_http("/v1/jobs/1", r#""state":"done""#);

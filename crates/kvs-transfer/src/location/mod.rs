@@ -126,6 +126,7 @@ impl LocalArchive {
             | ArchiveError::Stopped { path }
             | ArchiveError::Incomplete { path, .. }
             | ArchiveError::NotFound { path, .. }
+            | ArchiveError::NotEmpty { path }
             | ArchiveError::Interrupted { path, .. },
         ) = &mut error
         {

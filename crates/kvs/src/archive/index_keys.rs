@@ -1,4 +1,4 @@
-//! Drops the search indexes whose keys a restore overwrites with other data.
+//! Finds the search indexes whose keys a restore overwrites with other data.
 //!
 //! The index `x` is the key `search/x`, which an application may have used for something else at the time of the backup.
 //! Loading over the index would leave its chunks and its subscription to changes behind.
@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use kvs_core::format::stored_key;
-use kvs_core::{CallOptions, Database, RowKind, StoredRow};
+use kvs_core::{Database, RowKind, StoredRow};
 use kvs_macros::boxed;
 use kvs_search::Indexes;
 
@@ -60,13 +60,13 @@ impl Visitor for Lookup {
 }
 
 impl Kvs {
-    /// Drops the indexes under whose keys the archive `path` has no index, but other data. Reads the archive again if
+    /// Returns the stored names of the indexes under whose keys the archive `path` has no index, but other data. Reads the archive again if
     /// there may be any.
     #[boxed]
-    pub(super) async fn drop_displaced_indexes(&self, path: &Path, plan: &Plan) -> Result<()> {
+    pub(super) async fn displaced_indexes(&self, path: &Path, plan: &Plan) -> Result<Vec<Vec<u8>>> {
         let IndexKeys { count, indexes } = &plan.index_keys;
         if *count == indexes.len() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let mut wanted = BTreeSet::new();
         for database in &plan.databases {
@@ -76,20 +76,11 @@ impl Kvs {
         }
         wanted.retain(|stored| plan.selection.has_entity(stored) && !indexes.contains(stored));
         if wanted.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let live = LiveRows::new(self.env.clock.clone());
         let lookup = Lookup { wanted, found: Vec::new(), live };
         let (_, Lookup { found, .. }) = ArchiveReader::open(path, lookup).await?;
-        for stored in &found {
-            let (database, name) = Database::split(stored);
-            self.database(database)
-                .check_may_remove_directory(name, &CallOptions::default())
-                .await?;
-        }
-        for stored in found {
-            self.drop_index_directory(&stored).await?;
-        }
-        Ok(())
+        Ok(found)
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps a cluster read-only for everyone else while a restore replaces its data.
+//! Keeps a cluster read-only for everyone else while a restore loads its data.
 
 use std::time::Duration;
 
@@ -27,6 +27,8 @@ const BEGIN_TIMEOUT: Duration = Duration::from_secs(360);
 /// interrupted, and stays read-only.
 pub(super) struct RestoreLock {
     pub(super) id: u64,
+    /// Whether the cluster may have the incomplete data of an earlier restore.
+    pub(super) follows_interruption: bool,
     cluster: Kvs,
     _close: oneshot::Sender<()>,
     heartbeat: JoinHandle<()>,
@@ -34,11 +36,11 @@ pub(super) struct RestoreLock {
 
 impl RestoreLock {
     /// Blocks the writes of everyone else, and waits for those in flight.
-    pub(super) async fn acquire(kvs: &Kvs, selection: &Selection) -> Result<Self> {
+    pub(super) async fn acquire(kvs: &Kvs, selection: &Selection, replaces: bool) -> Result<Self> {
         let id = kvs.env.random.next_u64();
         let is_name = matches!(selection.keys, Keys::Name(_));
         let part = selection.prefix().map(|it| (Bytes(selection.database.qualify(it)), is_name));
-        let begin = Request::Begin { id, client: process_description(), part };
+        let begin = Request::Begin { id, client: process_description(), part, replaces };
         let (cluster, heartbeats) =
             (kvs.with_own_pool(SLOW_TIMEOUT), kvs.with_own_pool(HEARTBEAT_TIMEOUT));
         let ((report, begun), (_close, closed)) = (oneshot::channel(), oneshot::channel());
@@ -55,14 +57,14 @@ impl RestoreLock {
             // This does nothing if the restore has finished, or never began.
             let _ = heartbeats.send(Request::Interrupt { id }).await;
         });
-        let lock = Self { id, cluster, _close, heartbeat };
-        begun.await.map_err(|_closed| DbaError::Ring {
+        let reply = begun.await.map_err(|_closed| DbaError::Ring {
             operation: "restore",
             reason: "the background task exited".to_owned(),
             outcome: Outcome::Unknown,
             is_retryable: true,
         })??;
-        Ok(lock)
+        let follows_interruption = !reply.is_empty();
+        Ok(Self { id, follows_interruption, cluster, _close, heartbeat })
     }
 
     /// Lists the records and chunks with `prefix`.

@@ -12,8 +12,6 @@ pub(super) const TAKEN: &str = "taken_ms=";
 pub(super) const RECORDS_TAKEN: &str = " records_ms=";
 /// A word in the zip comment of the first part, if the archive has the stored replies.
 pub(super) const HAS_REPLIES: &str = "replies";
-/// The start of another word there, which continues with the id of the cluster that was saved.
-pub(super) const CLUSTER: &str = "cluster=";
 /// The manifest size that is always allowed, in bytes: enough for about half a million parts.
 const BYTES_MAX: u64 = 64 << 20;
 /// A larger archive may have a manifest of up to 1/16 of its size. A part takes 150 bytes in the manifest, and

@@ -28,7 +28,6 @@ mod manifest;
 mod orphans;
 mod output;
 mod part;
-mod passes;
 mod plan;
 mod preflight;
 #[cfg(any(feature = "cluster", feature = "client"))]
@@ -39,6 +38,7 @@ mod read_only;
 mod remnants;
 mod replies;
 mod restore;
+mod restore_marker;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod restore_writer;
 mod selection;
@@ -60,12 +60,14 @@ use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::task::Poll;
 
+use futures_util::StreamExt;
 use kvs_core::{BoxStream, DbaError, Outcome, Snapshot, StoredRow, stream};
 use thiserror::Error;
 
 use crate::error::Result;
 use crate::kvs::{Kvs, Mode};
 pub use restore::RestoreReport;
+pub(crate) use restore_marker::check_restored;
 pub use selection::RestoreOptions;
 pub use summary::{Summary, verify};
 pub use users::RestoredUsers;
@@ -115,15 +117,23 @@ pub enum ArchiveError {
         /// A description of the selected keys.
         what: String,
     },
-    /// A replacing restore failed after it had begun, so the store's data is incomplete. Run the restore again.
+    /// The store has data, and the [options](RestoreOptions) don't say what becomes of it. Nothing was loaded.
     #[error(
-        "the restore of archive {} was interrupted, and the data is incomplete: {source}. {}",
+        "archive {} was not loaded, because the store already has data; nothing was changed. Choose an option: `replace` deletes \
+         the current data first, `name` or `prefix` restores only some keys, and `merge` overwrites the keys that the archive \
+         has, which can undo a part of a transaction",
+        path.display()
+    )]
+    NotEmpty {
+        /// The archive's path.
+        path: PathBuf,
+    },
+    /// A restore failed after it had begun, so the store's data is incomplete. Run the restore again.
+    #[error(
+        "the restore of archive {} was interrupted, and the data is incomplete: {source}. The {} until you repeat the restore \
+         (with --replace if it was empty before), or run `kvs dump abort`",
         path.display(),
-        if *is_read_only {
-            "The cluster stays read-only until you run the restore again, or run `kvs dump abort`"
-        } else {
-            "Run the restore again"
-        }
+        if *is_read_only { "cluster stays read-only" } else { "store can't be opened again" }
     )]
     Interrupted {
         /// The archive's path.
@@ -228,7 +238,8 @@ impl Kvs {
         let writer = until_stopped(stop.as_mut(), path, created).await?;
         let written = match &self.mode {
             Mode::Embedded { store, .. } => {
-                let written = write_all(writer, store.save(), |rows| (None, rows), progress);
+                let pages = store.save().map(|page| page.and_then(restore_marker::check_page));
+                let written = write_all(writer, Box::pin(pages), |rows| (None, rows), progress);
                 until_stopped(stop, path, written).await
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
@@ -251,8 +262,6 @@ impl Kvs {
         progress: impl FnMut(Progress),
         mut stop: Pin<&mut impl Future<Output = ()>>,
     ) -> Result<Box<ArchiveWriter>> {
-        let id = async { Ok(self.cluster_id().await?) };
-        writer.cluster_id = until_stopped(stop.as_mut(), path, id).await?;
         let write = |writer, pages| Box::pin(write_all(writer, pages, cluster::to_save, progress));
         let taken = async { Ok(snapshot::ClusterSnapshot::take(self).await?) };
         if let Some(snapshot) = until_stopped(stop.as_mut(), path, taken).await? {

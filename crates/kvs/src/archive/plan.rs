@@ -14,9 +14,9 @@ use kvs_core::{BoxStream, Database, Result, RowKind, RowRef, StoredRow};
 use super::live_rows::{LiveRows, is_header};
 use super::orphans::is_directory;
 use super::read::Visitor;
-use super::selection::Selection;
+use super::selection::{Keys, Selection};
 use super::unreadable::Unreadable;
-use super::{passes, users};
+use super::users;
 use crate::internal::suspended_ttl;
 
 /// The clustering key and value of an entity's row.
@@ -33,12 +33,12 @@ pub(super) struct Plan {
     pub(super) has_redis_settings: bool,
     /// Whether any selected key is one that a move of database 0 takes along.
     pub(super) has_movable_keys: bool,
-    /// Whether any is a board that [announces](passes::announces) closings.
-    pub(super) has_closings: bool,
+    /// The number of selected entities and records.
+    keys: u64,
     #[cfg(feature = "search")]
     pub(super) index_keys: super::index_keys::IndexKeys,
     /// In a partial restore, the partitions of the selected files' chunks. A chunk doesn't name its file, and may come before it.
-    chunks: BTreeSet<Vec<u8>>,
+    chunks: Arc<BTreeSet<Vec<u8>>>,
     /// The rows of the selected directory that is being read.
     directory: Option<Vec<Row>>,
     live: LiveRows,
@@ -54,13 +54,22 @@ impl Plan {
             users: None,
             has_redis_settings: false,
             has_movable_keys: false,
-            has_closings: false,
+            keys: 0,
             #[cfg(feature = "search")]
             index_keys: Default::default(),
-            chunks: BTreeSet::new(),
+            chunks: Arc::default(),
             directory: None,
             live: LiveRows::new(clock),
         }
+    }
+
+    /// Returns whether a name selects just one record, or one entity without files. A cluster never shows such a key half loaded.
+    #[cfg_attr(
+        not(any(feature = "cluster", feature = "client")),
+        expect(dead_code, reason = "only a cluster blocks writes")
+    )]
+    pub(super) fn is_single_key(&self) -> bool {
+        matches!(self.selection.keys, Keys::Name(_)) && self.keys == 1 && self.chunks.is_empty()
     }
 
     /// Names the keys that [`select`](Self::select) has left out because they can't be read.
@@ -68,12 +77,12 @@ impl Plan {
         self.unreadable.lock().unwrap_or_else(PoisonError::into_inner).description()
     }
 
-    /// Filters the archive's rows to the selected ones. Only the first call selects the chunks of files.
+    /// Filters the archive's rows to the selected ones.
     pub(super) fn select(
-        &mut self,
+        &self,
         pages: BoxStream<'static, Vec<StoredRow>>,
     ) -> BoxStream<'static, Vec<StoredRow>> {
-        let (selection, chunks) = (self.selection.clone(), std::mem::take(&mut self.chunks));
+        let (selection, chunks) = (self.selection.clone(), self.chunks.clone());
         let unreadable = self.unreadable.clone();
         Box::pin(pages.map_ok(move |mut rows| {
             // Only an earlier release has saved such keys, and it couldn't read them either.
@@ -93,7 +102,7 @@ impl Plan {
     fn end_directory(&mut self) -> Result<()> {
         let rows = self.directory.take().unwrap_or_default();
         let keys = chunk_keys(rows.iter().map(|(clustering, value)| RowRef { clustering, value }))?;
-        self.chunks.extend(keys.iter().map(|key| key.partition().to_vec()));
+        Arc::make_mut(&mut self.chunks).extend(keys.iter().map(|key| key.partition().to_vec()));
         Ok(())
     }
 }
@@ -121,6 +130,7 @@ impl Visitor for Plan {
         match kind {
             RowKind::Plain if self.selection.has_record(&key) => {
                 self.databases.insert(Database::ZERO);
+                self.keys += 1;
             }
             RowKind::Entity if self.selection.has_entity(name) => {
                 #[cfg(feature = "search")]
@@ -130,7 +140,7 @@ impl Visitor for Plan {
                     self.has_redis_settings |= name == crate::internal::RedisSettings::NAME;
                     self.has_movable_keys = self.has_movable_keys
                         || Database::of(name).is_zero() && !is_directory(value);
-                    self.has_closings = self.has_closings || passes::announces(row);
+                    self.keys += 1;
                     self.end_directory()?;
                     let needs_chunks = self.selection.is_partial() && is_directory(value);
                     self.directory = needs_chunks.then(Vec::new);

@@ -1,13 +1,17 @@
-//! Refuses a restore whose keys the ring couldn't serve, before anything is written.
+//! Refuses a restore before anything is written: if the ring couldn't serve its keys, or if it would overwrite data unasked.
 
+use std::future::ready;
 use std::path::Path;
 
-use kvs_core::DbaError;
+use futures_util::TryStreamExt;
+use kvs_consistency::internal::remaining_names;
+use kvs_core::{BoxStream, Database, DbaError, Key};
 use kvs_macros::boxed;
 use serde::Deserialize;
 
 use super::ArchiveError;
 use super::plan::Plan;
+use super::selection::ExistingData;
 use crate::error::Result;
 use crate::kvs::{Kvs, Mode};
 
@@ -15,7 +19,6 @@ use crate::kvs::{Kvs, Mode};
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Destination {
-    cluster_id: Option<String>,
     databases: Vec<ClosedDatabase>,
 }
 
@@ -26,16 +29,15 @@ struct ClosedDatabase {
 }
 
 impl Kvs {
-    /// Fails if the selected keys would arrive in a database that has moved. Returns the id of the
-    /// cluster, if there is one and the user may read it.
+    /// Fails if the selected keys would arrive in a database that has moved, or if the store must be empty and isn't.
     #[boxed]
     pub(super) async fn preflight(
         &self,
         path: &Path,
         plan: &Plan,
-        replaces: bool,
-    ) -> Result<Option<String>> {
-        let ring = self.destination().await?;
+        existing: ExistingData,
+    ) -> Result<()> {
+        let (ring, replaces) = (self.destination().await?, existing == ExistingData::Delete);
         // These restores also take the move back.
         let resets_settings = plan.has_redis_settings || replaces && !plan.selection.is_partial();
         let target = ring.databases.iter().find_map(|it| it.to);
@@ -47,29 +49,43 @@ impl Kvs {
         });
         match moved {
             Some(problem) => Err(ArchiveError::Refused { path: path.to_owned(), problem }.into()),
-            None => Ok(ring.cluster_id),
+            None if existing == ExistingData::Refuse && self.has_data().await? => {
+                Err(ArchiveError::NotEmpty { path: path.to_owned() }.into())
+            }
+            None => Ok(()),
         }
     }
 
-    /// Returns the id of the cluster, if the user may read it.
-    #[cfg(any(feature = "cluster", feature = "client"))]
+    /// Returns whether any database has a key or a record. Users, scripts and settings don't count.
+    #[doc(hidden)]
     #[boxed]
-    pub(super) async fn cluster_id(&self) -> Result<Option<String>, DbaError> {
-        Ok(self.destination().await?.cluster_id)
+    pub async fn has_data(&self) -> Result<bool, DbaError> {
+        self.has_data_among(self.database(Database::ZERO).keys(b"")).await
+    }
+
+    /// Like [`has_data`](Self::has_data), with the caller's listing of the records.
+    pub(super) async fn has_data_among(
+        &self,
+        records: BoxStream<'static, Key>,
+    ) -> Result<bool, DbaError> {
+        // The servers' own entities have an empty key.
+        let mut names = remaining_names(&self.entities().all_databases(), b"")
+            .try_filter(|found| ready(!Database::split(&found.name).1.is_empty()));
+        let mut records = records.try_filter(|key| ready(!crate::internal::is_script(key)));
+        Ok(names.try_next().await?.is_some() || records.try_next().await?.is_some())
     }
 
     async fn destination(&self) -> Result<Destination, DbaError> {
         Ok(match &self.mode {
             Mode::Embedded { .. } => Destination::default(),
             #[cfg(feature = "cluster")]
-            Mode::Cluster { node, .. } => {
+            Mode::Cluster { .. } => {
                 use crate::cluster::DatabaseState::{Moved, Moving};
                 let to = match crate::internal::states::of(self, kvs_core::Database::ZERO) {
                     Moved { to } | Moving { to } => Some(to.number()),
                     _ => None,
                 };
-                let cluster_id = node.layout().map(|layout| layout.cluster().to_string());
-                Destination { cluster_id, databases: vec![ClosedDatabase { to }] }
+                Destination { databases: vec![ClosedDatabase { to }] }
             }
             #[cfg(feature = "client")]
             Mode::Client(servers) => match servers.ring_status().await {

@@ -1,4 +1,4 @@
-//! The requests that a replacing restore sends to a cluster: to its own node, or encoded through `RING.RESTORE`.
+//! The requests that a restore sends to a cluster: to its own node, or encoded through `RING.RESTORE`.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use crate::kvs::{Kvs, Mode};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Request {
     /// Blocks the writes of everyone else, and their reads of the selected keys. `part` is a stored prefix, and whether that is a
-    /// whole name.
-    Begin { id: u64, client: String, part: Option<(Bytes, bool)> },
+    /// whole name. The reply is one byte if keys were already closed.
+    Begin { id: u64, client: String, part: Option<(Bytes, bool)>, replaces: bool },
     /// A heartbeat.
     Keep { id: u64 },
     /// Resumes writes.
@@ -110,7 +110,7 @@ mod node {
 
     #[doc(hidden)]
     impl Kvs {
-        /// Executes an encoded request of a client's replacing restore on this node, and returns the encoded reply.
+        /// Executes an encoded request of a client's restore on this node, and returns the encoded reply.
         #[kvs_macros::boxed]
         pub async fn answer_restore(&self, request: &[u8]) -> Result<Vec<u8>> {
             Box::pin(self.serve(Request::from_bytes(request)?)).await
@@ -129,11 +129,11 @@ mod node {
             }
         }
 
-        /// Tells a continuous backup that the restore `id` begins to replace `keys`.
-        async fn mark_restore(&self, id: u64, keys: Loading) -> Result<()> {
+        /// Tells a continuous backup that the restore `id` begins to load `keys`, and whether it `flushes` all data first.
+        async fn mark_restore(&self, id: u64, keys: Loading, flushes: bool) -> Result<()> {
             let node = self.node().ok_or_else(no_cluster)?;
             // The listed time of the flush must not be inside the restore.
-            if keys == Loading::All {
+            if flushes {
                 self.mark_flush(None, &options_of(id)).await.map_err(of_store)?;
             }
             Marker::Restoring(keys).ship(node.logs(), Some(id)).await
@@ -164,15 +164,19 @@ mod node {
         pub(super) async fn serve(&self, request: Request) -> Result<Vec<u8>> {
             let node = self.node().ok_or_else(no_cluster)?;
             match request {
-                Request::Begin { id, client, part } => {
+                Request::Begin { id, client, part, replaces } => {
                     let keys = match part {
                         None => Loading::All,
                         Some((name, true)) => Loading::Name(name.0),
                         Some((prefix, false)) => Loading::Prefix(prefix.0),
                     };
                     begin(node, id, &client, &keys).await?;
+                    let was_closed =
+                        node.layout().is_some_and(|it| it.states().loading().is_some());
                     node.set_loading(id, Some(keys.clone())).await?;
-                    self.mark_restore(id, keys).await?;
+                    let flushes = replaces && keys == Loading::All;
+                    self.mark_restore(id, keys, flushes).await?;
+                    return Ok(Vec::from_iter(was_closed.then_some(1)));
                 }
                 Request::Keys { id, prefix, cursor: (part, after) } => {
                     let cursor = RecordPlace { part, after: after.map(RecordKey::into_key) };
@@ -316,8 +320,13 @@ mod tests {
                 b"\x08\x07\x01a\x02\x01a\x01\x01a\x01a\0\x01\x02\0",
             ),
             (
-                Request::Begin { id, client: "a".to_owned(), part: Some((a(), true)) },
-                b"\0\x07\x01a\x01\x01a\x01",
+                Request::Begin {
+                    id,
+                    client: "a".to_owned(),
+                    part: Some((a(), true)),
+                    replaces: true,
+                },
+                b"\0\x07\x01a\x01\x01a\x01\x01",
             ),
             (
                 Request::Keys { id, prefix: a(), cursor: (2, Some(RecordKey(a(), a()))) },

@@ -1,6 +1,5 @@
 //! Verifies and reads an archive.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -77,8 +76,6 @@ pub(super) struct ArchiveReader {
     pub(super) records_ms: Option<u64>,
     /// Whether it has the stored replies, which earlier releases left out for a cluster.
     pub(super) has_replies: bool,
-    /// The id of the cluster that was saved. Embedded stores have none, and earlier releases left it out.
-    pub(super) cluster_id: Option<String>,
 }
 
 impl ArchiveReader {
@@ -113,8 +110,6 @@ impl ArchiveReader {
         let words = first.map(|it| it.comment().to_owned()).unwrap_or_default();
         let has_replies =
             manifest.implies_replies() || words.split(' ').any(|it| it == manifest::HAS_REPLIES);
-        let cluster_id =
-            words.split(' ').find_map(|it| it.strip_prefix(manifest::CLUSTER)).map(str::to_owned);
         let entry = zip.by_name(manifest::NAME).ok();
         let comment = entry.map(|it| it.comment().to_owned()).unwrap_or_default();
         let times = comment.strip_prefix(manifest::TAKEN).unwrap_or_default();
@@ -122,7 +117,7 @@ impl ArchiveReader {
         let (taken_ms, records_ms) = (taken.parse().ok(), records.parse().ok());
         let (zip, parts) = (Arc::new(Mutex::new(zip)), manifest.parts().cloned().collect());
         let is_base = manifest.is_base();
-        Ok(Self { path, zip, parts, is_base, taken_ms, records_ms, has_replies, cluster_id })
+        Ok(Self { path, zip, parts, is_base, taken_ms, records_ms, has_replies })
     }
 
     /// Opens the zip file of `length` bytes, and checks its manifest.
@@ -147,12 +142,6 @@ impl ArchiveReader {
     /// Returns the number of rows.
     pub(super) fn rows(&self) -> u64 {
         self.parts.iter().map(|part| part.rows).sum()
-    }
-
-    /// Keeps only the parts with these indexes.
-    pub(super) fn with_parts(self, indexes: &BTreeSet<usize>) -> Self {
-        let parts = indexes.iter().filter_map(|index| self.parts.get(*index)).cloned().collect();
-        Self { parts, ..self }
     }
 
     /// Streams the rows to restore, one part at a time.

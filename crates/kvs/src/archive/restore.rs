@@ -1,10 +1,9 @@
 //! Restores an archive, or a part of it.
 //!
-//! 1. The archive is verified in full, which also yields the [`Plan`].
-//! 2. A replacing restore blocks a cluster's writes (`lock.rs`), and deletes the selected keys (`clear.rs`). Any other restore
-//!    drops the search indexes whose keys get other data (`index_keys.rs`).
-//! 3. The selected rows are loaded (`passes.rs`, `remnants.rs`), and the search indexes that they outdate are emptied. Then writes
-//!    resume.
+//! 1. The archive is verified in full, which also yields the [`Plan`]. The store must be able to take it (`preflight.rs`).
+//! 2. The selected keys are closed (`lock.rs` in a cluster, and `restore_marker.rs` in an embedded store). A replacing restore
+//!    deletes them (`clear.rs`). Any other restore drops the search indexes whose keys get other data (`index_keys.rs`).
+//! 3. The selected rows are loaded (`remnants.rs`), and the search indexes that they outdate are emptied. Then the keys open.
 //! 4. The users are loaded or kept (`users.rs`). They come last, because they may lock out the client that is restoring.
 //! 5. The emptied indexes are rebuilt. If that fails, the next search does it.
 
@@ -19,13 +18,15 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::live_rows::live;
+#[cfg(any(feature = "cluster", feature = "client"))]
+use super::lock::RestoreLock;
 use super::plan::Plan;
 use super::read::ArchiveReader;
 use super::remnants::{self, RemnantKeys};
 use super::replies::load_embedded;
-use super::selection::{RestoreOptions, Selection};
+use super::selection::{ExistingData, Keys, RestoreOptions, Selection};
 use super::users::{LoadUsers, RestoredUsers};
-use super::{ArchiveError, Progress, orphans, passes};
+use super::{ArchiveError, Progress, orphans, restore_marker};
 use crate::error::{Error, Result};
 use crate::kvs::{Kvs, Mode};
 
@@ -58,7 +59,7 @@ pub struct RestoreReport {
 
 /// The input of step 3.
 struct Passes {
-    selected: Vec<Pages>,
+    selected: Pages,
     /// A second read of the archive, for its remnants. It is `None` for a user who isn't an administrator.
     for_remnants: Option<Pages>,
 }
@@ -72,18 +73,14 @@ struct Loaded {
 }
 
 impl Kvs {
-    /// Restores the archive `path` into the store, on top of the existing data, and returns the number of rows.
+    /// Restores the archive `path` into an empty store, and returns the number of rows.
     ///
-    /// A loaded record replaces the record with the same key, and a loaded entity replaces the whole entity with the
-    /// same name. Everything else stays. Data that has expired since the backup is skipped, and the chunks of files in
-    /// replaced directories are deleted at the end. A store that has users keeps them.
+    /// The archive is verified in full before the first row is written. Each key returns to the database that it was saved
+    /// from, with its idempotency keys. Data that has expired since the backup is skipped. A store that has had users keeps its own.
     ///
-    /// The archive is verified in full before the first row is written. If a write fails after that, load the archive
-    /// again. Don't run commands on the affected entities during the load.
-    ///
-    /// Search indexes that follow a table or hashes are rebuilt, so that they agree with the loaded data.
-    ///
-    /// Each key returns to the database that it was saved from, with its idempotency keys.
+    /// # Errors
+    /// [`ArchiveError::NotEmpty`] if the store has data. [`restore`](Self::restore) has the options for that case, and describes the
+    /// other errors.
     pub async fn load(
         &self,
         path: impl AsRef<Path>,
@@ -92,15 +89,16 @@ impl Kvs {
         self.restore(path, &RestoreOptions::default(), progress).await
     }
 
-    /// Like [`load`](Self::load), but can restore a part of the archive, and can replace the existing data.
+    /// Like [`load`](Self::load), but can restore a part of the archive, and can [replace](RestoreOptions::replace) the existing
+    /// data or [merge](RestoreOptions::merge) with it.
     ///
     /// A [name](RestoreOptions::name) or [prefix](RestoreOptions::prefix) applies to the [database](Self::database) of this
-    /// handle. A directory is restored with its files, and the search index `x` has the name `search/x`. A replacing restore of
-    /// another cluster's whole archive also [replaces the users](RestoreOptions::replace_users).
+    /// handle. A directory is restored with its files, and the search index `x` has the name `search/x`. A loaded record or entity
+    /// replaces the whole of the one with the same key. Search indexes that follow a table or hashes are rebuilt.
     ///
-    /// With [`replace`](RestoreOptions::replace), the selected keys are deleted first. A cluster then refuses all other writes
-    /// until the restore has finished, and reads of the selected keys.
-    /// An embedded store doesn't block other tasks, so stop their writes first.
+    /// Until the restore has finished, a cluster refuses all other writes, and reads of the selected keys. That needs an
+    /// administrator. The exception is a name that selects one record or one entity without files, and isn't replaced.
+    /// An embedded store doesn't block other tasks, so stop them first.
     ///
     /// ```
     /// # use kvs::Kvs;
@@ -124,9 +122,10 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// [`ArchiveError::NotFound`] if the name or prefix selects nothing in the archive. [`ArchiveError::Interrupted`] if a
-    /// replacing restore fails after it has begun. A cluster then stays read-only, as it does if the future is dropped or the
-    /// process exits, until a replacing restore finishes or you call [`abort_restore`](Self::abort_restore).
+    /// [`ArchiveError::NotFound`] if the name or prefix selects nothing in the archive. [`ArchiveError::Interrupted`] if the
+    /// restore fails after it has begun. A cluster then stays read-only, and an embedded store
+    /// [refuses to open](crate::Options::allow_incomplete), until you repeat the restore or call [`abort_restore`](Self::abort_restore).
+    /// The same happens if the future is dropped or the process exits.
     pub async fn restore(
         &self,
         path: impl AsRef<Path>,
@@ -166,18 +165,14 @@ impl Kvs {
         let selection =
             Selection { database: self.selected_database(), keys: options.keys.clone() };
         let plan = Plan::new(selection, self.env.clock.clone());
-        let (archive, mut plan) = ArchiveReader::open(path, plan).await?;
+        let (archive, plan) = ArchiveReader::open(path, plan).await?;
         let store = self.database(Database::ZERO);
         if plan.selection.is_partial() && plan.databases.is_empty() {
             let (path, what) = (path.to_owned(), plan.selection.to_string());
             return Err(ArchiveError::NotFound { path, what }.into());
         }
-        let cluster_id = store.preflight(path, &plan, options.replace).await?;
-        let load_users = LoadUsers::of(options, archive.cluster_id == cluster_id);
-        #[cfg(feature = "search")]
-        if !options.replace {
-            store.drop_displaced_indexes(path, &plan).await?;
-        }
+        let existing = options.existing_data();
+        store.preflight(path, &plan, existing).await?;
 
         let replies = Box::pin(StoredReplies::of(store.entities())).await?;
         let for_remnants = replies.is_some().then(|| archive.clone().pages(|_| {}));
@@ -186,23 +181,8 @@ impl Kvs {
             Some(_) => (!archive.has_replies).then_some(REPLIES_MISSING),
         };
         let records_ms = archive.records_ms;
-        // An embedded store announces no closings during a load, and neither does a cluster that refuses writes.
-        let pauses_closings = options.replace || matches!(self.mode, Mode::Embedded { .. });
-        let passes = match plan.has_closings && !pauses_closings {
-            true => passes::boards_last(archive, progress),
-            false => vec![archive.pages(progress)],
-        };
-        let selected = Vec::from_iter(passes.into_iter().map(|pages| plan.select(pages)));
-        let passes = Passes { selected, for_remnants };
-        let loaded = match options.replace {
-            true => store.replace_with(path, &plan, passes).await?,
-            false => store.load_selected(&plan, passes, false).await?,
-        };
-        // A node does this itself for a client, and before it finishes a replacing restore.
-        #[cfg(feature = "cluster")]
-        if plan.has_redis_settings && !options.replace {
-            crate::internal::states::apply_stored(&store).await.map_err(halfway)?;
-        }
+        let passes = Passes { selected: plan.select(archive.pages(progress)), for_remnants };
+        let loaded = store.close_and_load(path, &plan, passes, existing).await?;
         let mut report = RestoreReport {
             rows: loaded.rows,
             users: None,
@@ -211,7 +191,7 @@ impl Kvs {
             retry_warning,
         };
         if let Some(list) = plan.users {
-            let users = store.load_users(list, load_users).await.map_err(halfway)?;
+            let users = store.load_users(list, LoadUsers::of(options)).await.map_err(halfway)?;
             report.rows += u64::from(users != RestoredUsers::Kept);
             report.users = Some(users);
         }
@@ -222,7 +202,7 @@ impl Kvs {
         Ok(report)
     }
 
-    /// Makes a cluster writable again after an interrupted [replacing restore](Self::restore), and keeps the incomplete data.
+    /// Opens the keys of an interrupted [restore](Self::restore) again, and keeps their incomplete data.
     /// Returns `false` if there is no such restore.
     ///
     /// ```
@@ -232,52 +212,113 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// Fails if the restore is still running.
+    /// Fails if a cluster's restore is still running.
     #[boxed]
     pub async fn abort_restore(&self) -> Result<bool> {
         match &self.mode {
-            Mode::Embedded { .. } => Ok(false),
+            Mode::Embedded { store, .. } => {
+                let all = Selection { database: Database::ZERO, keys: Keys::All };
+                Ok(restore_marker::clear(store, &all).await?)
+            }
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => Ok(!self.send(super::protocol::Request::Abort).await?.is_empty()),
         }
     }
 
-    /// Deletes the selected keys, and loads those of the archive.
+    /// Runs steps 2 and 3.
     #[boxed]
-    async fn replace_with(&self, path: &Path, plan: &Plan, passes: Passes) -> Result<Loaded> {
-        let interrupted = |is_read_only| {
-            move |error| {
-                let (path, source) = (path.to_owned(), Box::new(error));
-                Error::from(ArchiveError::Interrupted { path, is_read_only, source })
-            }
-        };
+    async fn close_and_load(
+        &self,
+        path: &Path,
+        plan: &Plan,
+        passes: Passes,
+        existing: ExistingData,
+    ) -> Result<Loaded> {
         match &self.mode {
             Mode::Embedded { store, entities } => {
-                let replaced = async {
-                    self.clear_embedded(store, entities, &plan.selection).await?;
-                    self.load_selected(plan, passes, true).await
+                restore_marker::set(store, &plan.selection).await?;
+                let restored = async {
+                    let loaded = if existing == ExistingData::Delete {
+                        self.clear_embedded(store, entities, &plan.selection).await?;
+                        self.load_selected(plan, passes, true).await?
+                    } else {
+                        self.overwrite(path, plan, passes).await?
+                    };
+                    restore_marker::clear(store, &plan.selection).await?;
+                    Ok::<_, Error>(loaded)
                 };
-                Box::pin(replaced).await.map_err(interrupted(false))
+                Box::pin(restored).await.map_err(|error| interrupted(path, false, error))
+            }
+            #[cfg(any(feature = "cluster", feature = "client"))]
+            _ if existing == ExistingData::Keep && plan.is_single_key() => {
+                self.overwrite(path, plan, passes).await
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => {
-                let lock = super::lock::RestoreLock::acquire(self, &plan.selection).await?;
-                let replaced = async {
-                    let writer = self.restoring(lock.id);
-                    writer.clear_cluster(&lock, &plan.selection).await?;
-                    // Other settings could point Redis clients at a database that the archive doesn't use.
-                    if !plan.selection.is_partial() && !plan.has_redis_settings {
-                        writer.reset_redis_settings().await?;
-                    }
-                    let loaded = writer.load_selected(plan, passes, true).await?;
-                    lock.finish().await?;
-                    Ok::<_, Error>(loaded)
-                };
-                let replaced = Box::pin(replaced).await;
+                let replaces = existing == ExistingData::Delete;
+                let lock = RestoreLock::acquire(self, &plan.selection, replaces).await?;
+                let loaded = self.load_locked(&lock, path, plan, passes, existing).await;
                 lock.close().await;
-                replaced.map_err(interrupted(true))
+                let loaded = loaded.map_err(|error| interrupted(path, true, error))?;
+                loaded.ok_or_else(|| ArchiveError::NotEmpty { path: path.to_owned() }.into())
             }
         }
+    }
+
+    /// Loads the archive into a cluster, and opens the keys. Returns `None` if a cluster that must be empty has got data since the preflight.
+    #[cfg(any(feature = "cluster", feature = "client"))]
+    #[boxed]
+    async fn load_locked(
+        &self,
+        lock: &RestoreLock,
+        path: &Path,
+        plan: &Plan,
+        passes: Passes,
+        existing: ExistingData,
+    ) -> Result<Option<Loaded>> {
+        let writer = self.restoring(lock.id);
+        match existing {
+            ExistingData::Refuse => {
+                let records = crate::chunks::without(lock.keys(b""));
+                if writer.has_data_among(records).await? {
+                    // That data may be the incomplete work of another restore, which must stay closed.
+                    if lock.follows_interruption {
+                        return Err(ArchiveError::NotEmpty { path: path.to_owned() }.into());
+                    }
+                    lock.finish().await?;
+                    return Ok(None);
+                }
+            }
+            ExistingData::Keep => {
+                for directory in writer.displaced_indexes(path, plan).await? {
+                    lock.drop_index(directory).await?;
+                }
+            }
+            ExistingData::Delete => {
+                writer.clear_cluster(lock, &plan.selection).await?;
+                // Other settings could point Redis clients at a database that the archive doesn't use.
+                if !plan.selection.is_partial() && !plan.has_redis_settings {
+                    writer.reset_redis_settings().await?;
+                }
+            }
+        }
+        let loaded = writer.load_selected(plan, passes, existing == ExistingData::Delete).await?;
+        lock.finish().await?;
+        Ok(Some(loaded))
+    }
+
+    /// Loads the selected rows on top of the existing data, with ordinary writes.
+    #[boxed]
+    async fn overwrite(&self, path: &Path, plan: &Plan, passes: Passes) -> Result<Loaded> {
+        for directory in self.displaced_indexes(path, plan).await? {
+            self.drop_index_directory(&directory).await?;
+        }
+        self.load_selected(plan, passes, false).await
+    }
+
+    #[cfg(not(feature = "search"))]
+    async fn displaced_indexes(&self, _: &Path, _: &Plan) -> Result<Vec<Vec<u8>>> {
+        Ok(Vec::new())
     }
 
     /// Loads the selected rows, and empties the search indexes that they outdate.
@@ -287,11 +328,9 @@ impl Kvs {
     )]
     #[boxed]
     async fn load_selected(&self, plan: &Plan, passes: Passes, is_cleared: bool) -> Result<Loaded> {
-        let (mut rows, remnants) = (0, Arc::<Mutex<RemnantKeys>>::default());
-        for pages in passes.selected {
-            let pages = live(pages, self.env.clock.clone(), remnants.clone());
-            rows += Box::pin(self.load_rows(pages, is_cleared)).await?;
-        }
+        let remnants = Arc::<Mutex<RemnantKeys>>::default();
+        let pages = live(passes.selected, self.env.clock.clone(), remnants.clone());
+        let rows = Box::pin(self.load_rows(pages, is_cleared)).await?;
         if let Some(pages) = passes.for_remnants {
             let (entities, keys) =
                 (self.entities().all_databases(), std::mem::take(&mut *remnants.lock()));
@@ -347,6 +386,11 @@ impl Kvs {
         }
         Ok(loaded - marker_counts.values().sum::<u64>())
     }
+}
+
+fn interrupted(path: &Path, is_read_only: bool, error: Error) -> Error {
+    ArchiveError::Interrupted { path: path.to_owned(), is_read_only, source: Box::new(error) }
+        .into()
 }
 
 fn halfway(source: DbaError) -> DbaError {

@@ -1,4 +1,4 @@
-//! The handle through which a replacing restore writes to a cluster that refuses all other writes.
+//! The handle through which a restore writes to a cluster that refuses all other writes.
 
 use std::sync::Arc;
 

@@ -4,12 +4,13 @@ use std::fmt;
 
 use kvs_core::{Database, Key};
 
-/// The options of [`Kvs::restore`](crate::Kvs::restore), which has an example. The default restores everything on top of the
-/// existing data.
+/// The options of [`Kvs::restore`](crate::Kvs::restore), which has an example. The default restores everything, and
+/// needs an empty store.
 #[derive(Clone, Debug, Default)]
 pub struct RestoreOptions {
     pub(super) keys: Keys,
     pub(super) replace: bool,
+    merge: bool,
     pub(super) replace_users: Option<bool>,
 }
 
@@ -32,16 +33,58 @@ impl RestoreOptions {
         Self { replace, ..self }
     }
 
+    /// Sets whether the whole archive may be loaded on top of existing data, unless that is [replaced](Self::replace).
+    ///
+    /// The keys of the archive go back in time, and all others stay. So a later transaction that wrote keys of both kinds is
+    /// undone only in part.
+    ///
+    /// ```
+    /// use kvs::archive::RestoreOptions;
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let temp = tempfile::tempdir().unwrap();
+    /// # let (kvs, path) = (kvs::Kvs::memory(), temp.path().join("backup.zip"));
+    /// kvs.increment("goals", 58).await?;
+    /// kvs.save(&path, |_| {}).await?;
+    /// kvs.increment("visitors", 1).await?;
+    ///
+    /// assert!(kvs.load(&path, |_| {}).await.is_err());
+    /// kvs.restore(&path, &RestoreOptions::default().merge(true), |_| {}).await?;
+    /// assert_eq!(kvs.register::<i64>("visitors").get().await?, Some(1));
+    /// # Ok::<(), kvs::Error>(()) }).unwrap();
+    /// ```
+    #[must_use]
+    pub fn merge(self, merge: bool) -> Self {
+        Self { merge, ..self }
+    }
+
     /// Sets whether the archive's users replace those of the store. That brings back removed users and old passwords.
     ///
-    /// Without this option, a partial restore never loads them. A full restore of the store's own archive loads them only if the
-    /// store has never had users. A full restore of another cluster's archive, or of one that release 0.1.2 has saved, loads them with
-    /// [`replace`](Self::replace), or if the cluster has no users. An embedded store treats every archive without a cluster id as its own.
+    /// Without this option, only a full restore loads them, and only into a store that has never had users.
     /// [`Kvs::restore_with_report`](crate::Kvs::restore_with_report) has an example.
     #[must_use]
     pub fn replace_users(self, replace_users: bool) -> Self {
         Self { replace_users: Some(replace_users), ..self }
     }
+
+    pub(super) fn existing_data(&self) -> ExistingData {
+        match (self.replace, self.merge, &self.keys) {
+            (true, ..) => ExistingData::Delete,
+            (false, false, Keys::All) => ExistingData::Refuse,
+            _ => ExistingData::Keep,
+        }
+    }
+}
+
+/// What a restore does with the data that the store has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ExistingData {
+    /// Fails if there is any.
+    Refuse,
+    /// Keeps the keys that the archive lacks.
+    Keep,
+    /// Deletes the selected keys first.
+    Delete,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -88,7 +131,7 @@ impl Selection {
             && !(crate::internal::is_script(key) && self.is_partial())
     }
 
-    fn has(&self, database: Database, name: &[u8]) -> bool {
+    pub(super) fn has(&self, database: Database, name: &[u8]) -> bool {
         match &self.keys {
             Keys::All => true,
             Keys::Name(selected) => database == self.database && name == selected,

@@ -154,7 +154,8 @@ async fn expired_rows_replace_nothing() {
     for name in ["player", "removed"] {
         kvs.feed::<u64>(name).add(&2).await.unwrap();
     }
-    assert_eq!(kvs.load(&path, drop).await.unwrap(), 1);
+    let merge = super::RestoreOptions::default().merge(true);
+    assert_eq!(kvs.restore(&path, &merge, drop).await.unwrap(), 1);
     assert_eq!(kvs.get("top").await.unwrap(), Some(2));
     assert_eq!(kvs.get("lasting").await.unwrap(), Some(1));
     assert_eq!(register.get().await.unwrap(), Some(2));

@@ -1,8 +1,7 @@
 //! Decides whether a restore loads the archive's users, and loads them.
 //!
 //! A store doesn't record which passwords it has revoked. So once it has stored users, even if it has removed them all again,
-//! only an explicit option replaces them with those of its own archive. Another cluster's archive brings its users along, because
-//! that cluster's applications sign in with them. Embedded stores have no id, so they all count as one store.
+//! only an explicit option replaces them.
 
 use kvs_collections::register::RegisterCommand;
 use kvs_core::Result;
@@ -51,19 +50,14 @@ pub(super) enum LoadUsers {
     Never,
     /// Only if the store has never had users.
     IfNew,
-    /// Only if the store has no users now.
-    IfNone,
     Always,
 }
 
 impl LoadUsers {
-    /// `is_own` says whether the archive was saved from the store that is being restored.
-    pub(super) fn of(options: &RestoreOptions, is_own: bool) -> Self {
+    pub(super) fn of(options: &RestoreOptions) -> Self {
         match (options.replace_users, &options.keys) {
             (Some(true), _) => Self::Always,
-            (None, Keys::All) if is_own => Self::IfNew,
-            (None, Keys::All) if options.replace => Self::Always,
-            (None, Keys::All) => Self::IfNone,
+            (None, Keys::All) => Self::IfNew,
             _ => Self::Never,
         }
     }
@@ -91,15 +85,12 @@ impl Kvs {
             return Ok(RestoredUsers::Kept);
         }
         let (register, list) = (self.entities().all_databases().register::<Raw>(USERS), Raw(list));
-        let current = register.get().await?;
-        let had_users = current.as_ref().is_some_and(|Raw(current)| has_users(current));
         if when == LoadUsers::Always {
+            let had_users = register.get().await?.is_some_and(|Raw(current)| has_users(&current));
             register.set(&list).await?;
             return Ok(if had_users { RestoredUsers::Replaced } else { RestoredUsers::Loaded });
         }
-        let may_load = if when == LoadUsers::IfNew { current.is_none() } else { !had_users };
-        // An admin may be adding the first user concurrently.
-        let is_loaded = may_load && register.compare_and_set(current.as_ref(), Some(&list)).await?;
+        let is_loaded = register.compare_and_set(None, Some(&list)).await?;
         Ok(if is_loaded { RestoredUsers::Loaded } else { RestoredUsers::Kept })
     }
 }

@@ -46,8 +46,6 @@ pub(super) struct ArchiveWriter {
     pub(super) is_base: bool,
     /// Whether the rows include the stored replies.
     pub(super) has_replies: bool,
-    /// The id of the cluster that is saved.
-    pub(super) cluster_id: Option<String>,
 }
 
 impl ArchiveWriter {
@@ -75,7 +73,6 @@ impl ArchiveWriter {
                 records_ms: None,
                 is_base: false,
                 has_replies: true,
-                cluster_id: None,
             }))
         });
         Ok(created.await?)
@@ -163,15 +160,10 @@ impl ArchiveWriter {
             return Ok(());
         }
         let name = manifest::part_name(self.parts);
-        let mut words: Vec<String> = Vec::new();
-        if self.parts == 0 && self.bucket.is_some() {
-            words.extend(self.has_replies.then(|| manifest::HAS_REPLIES.to_owned()));
-            words.extend(self.cluster_id.as_ref().map(|id| format!("{}{id}", manifest::CLUSTER)));
-        }
-        if !words.is_empty() {
+        if self.parts == 0 && self.bucket.is_some() && self.has_replies {
             let options = FullFileOptions::default()
                 .compression_method(CompressionMethod::Deflated)
-                .with_file_comment(words.join(" "));
+                .with_file_comment(manifest::HAS_REPLIES);
             self.zip.start_file(&name, options)?;
         } else {
             self.zip.start_file(&name, file_options())?;

@@ -8,6 +8,8 @@ use futures_util::TryStreamExt;
 use kvs::archive::{ArchiveError, Progress, verify};
 use kvs::{Eid, Error, Kvs};
 
+use crate::restores::merge;
+
 async fn filled() -> Kvs {
     let kvs = Kvs::memory();
     for n in 0..1_000_u64 {
@@ -140,7 +142,7 @@ async fn loaded_data_takes_priority_and_the_rest_stays() {
     for _ in 0..1_500 {
         both.add(&"stored".to_owned()).await.unwrap();
     }
-    kvs.load(&path, ignore).await.unwrap();
+    merge(&kvs, &path).await;
 
     assert_eq!(kvs.get("both").await.unwrap(), Some("archived".to_owned()));
     assert_eq!(kvs.get("stored").await.unwrap(), Some("stays".to_owned()));
@@ -169,7 +171,7 @@ async fn replacing_a_directory_deletes_its_chunks() {
     for n in 0..1_500 {
         files.put_bytes(&format!("new/{n}"), b"new").await.unwrap();
     }
-    assert_eq!(kvs.load(&path, ignore).await.unwrap(), saved);
+    assert_eq!(merge(&kvs, &path).await, saved);
     assert_eq!(kvs.save(&now, ignore).await.unwrap(), saved, "orphaned chunks remain");
     let content: Vec<Vec<u8>> = files.read("grows").await.unwrap().try_collect().await.unwrap();
     assert!(content.concat() == vec![1; 2_000_000]);
@@ -181,7 +183,8 @@ async fn replacing_a_directory_deletes_its_chunks() {
 async fn assert_refused(path: &Path, why: &str) {
     let kvs = Kvs::memory();
     kvs.put("here", &1).await.unwrap();
-    let error = kvs.load(path, ignore).await.expect_err(why);
+    let options = kvs::archive::RestoreOptions::default().merge(true);
+    let error = kvs.restore(path, &options, ignore).await.expect_err(why);
     assert!(matches!(error, Error::Archive(_)), "{why}: {error}");
     let keys: Vec<_> = kvs.keys("").try_collect().await.unwrap();
     assert_eq!(keys.len(), 1, "{why}");
@@ -256,7 +259,7 @@ async fn a_cluster_round_trips_through_an_archive() {
     node.feed::<Vec<u8>>("long").add_all(&long[..3_000]).await.unwrap();
     node.feed::<u64>("other").add(&5).await.unwrap();
     for _ in 0..2 {
-        node.load(&first, ignore).await.unwrap();
+        merge(&node, &first).await;
         assert_eq!(node.get("record/999").await.unwrap(), Some(999_u64));
         assert_eq!(node.feed::<u64>("feed").len().await.unwrap(), 1_000);
         assert_eq!(node.feed::<Vec<u8>>("long").len().await.unwrap(), 9_000);
@@ -265,11 +268,11 @@ async fn a_cluster_round_trips_through_an_archive() {
         assert_eq!(node.hash::<u64>("hash").get("goals").await.unwrap(), Some(7));
         assert_eq!(node.increment("visitors", 1).await.unwrap(), 8);
     }
-    node.load(&first, ignore).await.unwrap();
+    merge(&node, &first).await;
     let saved = node.save(&second, ignore).await.unwrap();
     // The chunks of files added after the backup must be deleted.
     node.files("files").put_bytes("later", &vec![9; 5_000_000]).await.unwrap();
-    node.load(&first, ignore).await.unwrap();
+    merge(&node, &first).await;
     assert_eq!(node.save(&second, ignore).await.unwrap(), saved);
     node.shutdown().await;
 

@@ -163,7 +163,7 @@ async fn indexes_agree_with_the_data_after_a_restore_into_the_same_cluster() {
         put(1, "blue").await;
         put(2, "blue").await;
         kvs_testkit::eventually(async || found("blue").await == (2, 2)).await;
-        kvs.load(archive, |_| {}).await.unwrap();
+        crate::restores::merge(&kvs, archive).await;
         // The restore replaces the whole table, but leaves the hash that the archive lacks.
         assert_eq!((found("red").await, found("blue").await), ((1, 1), (1, 0)));
     }

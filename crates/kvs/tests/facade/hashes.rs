@@ -214,7 +214,7 @@ async fn an_index_includes_restored_hashes() {
     put(&kvs, "h:2", "2").await;
     put(&kvs, "h:3", "1").await;
     let ours = kvs.index_of_hashes("ours", &schema()).await.unwrap();
-    kvs.load(&archive, |_| {}).await.unwrap();
+    crate::restores::merge(&kvs, &archive).await;
     // This deletion is not in the change log.
     kvs.hash::<Raw>("h:3").clear().await.unwrap();
     let theirs = kvs.index_of_hashes("theirs", &schema()).await.unwrap();
@@ -294,7 +294,7 @@ async fn dropped_indexes_leave_no_change_log_rows() {
     kvs.hash::<Raw>("h:3").put("n", &Raw(b"1".to_vec())).await.unwrap();
     assert_eq!(change_log_rows(&kvs).await, 2);
     // The index is rebuilt with a new subscription.
-    kvs.load(&archive, |_| {}).await.unwrap();
+    crate::restores::merge(&kvs, &archive).await;
     assert_eq!(found(&index, "*").await, ["h:1", "h:2", "h:3"]);
     assert!(kvs.remove_index("i").await.unwrap());
     assert_eq!(change_log_rows(&kvs).await, 0);

@@ -213,7 +213,7 @@ async fn restores_random_keys(seed: u64, from: &Kvs, to: &Kvs, path: &Path) -> M
     check(from, &saved, &format!("seed {seed}, as written")).await;
     from.save(path, |_| {}).await.unwrap();
 
-    to.load(path, |_| {}).await.unwrap();
+    crate::restores::merge(to, path).await;
     to.compact().await.unwrap();
     merged.extend(saved.clone());
     check(to, &merged, &format!("seed {seed}, merged")).await;
@@ -289,7 +289,7 @@ async fn a_restored_key_displaces_an_index_with_its_chunks() {
     kvs.register::<u64>(*key).delete().await.unwrap();
     create(&kvs, key, INDEXES[0], 1).await.unwrap();
 
-    kvs.load(&path, |_| {}).await.unwrap();
+    crate::restores::merge(&kvs, &path).await;
     assert_eq!(size(&kvs, key, "register").await.unwrap(), 1);
     kvs.save(&path, |_| {}).await.unwrap();
     assert_eq!(verify(&path).await.unwrap().file_bytes, 0);

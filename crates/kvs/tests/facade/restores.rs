@@ -9,6 +9,11 @@ use serde_json::{Value, json};
 
 const ONE: Database = Database::new(1).unwrap();
 
+/// Loads an archive on top of the existing data, and returns the number of rows.
+pub(crate) async fn merge(kvs: &Kvs, path: &Path) -> u64 {
+    kvs.restore(path, &RestoreOptions::default().merge(true), |_| {}).await.unwrap()
+}
+
 /// Writes `version` to keys of several types under `prefix`.
 async fn write(kvs: &Kvs, prefix: &str, version: u8) {
     kvs.put(format!("{prefix}record"), &version).await.unwrap();
@@ -93,6 +98,84 @@ async fn an_embedded_store_restores_parts_and_replaces() {
     restores_parts_and_replaces(&Kvs::memory(), &directory.path().join("zip")).await;
 }
 
+async fn needs_a_choice_if_there_is_data(kvs: &Kvs, path: &Path) {
+    let source = Kvs::memory();
+    source.increment("coins", 100).await.unwrap();
+    source.save(path, |_| {}).await.unwrap();
+    let assert_refused = async || {
+        let error = kvs.load(path, |_| {}).await.unwrap_err();
+        assert!(matches!(error, Error::Archive(ArchiveError::NotEmpty { .. })), "{error}");
+        assert_eq!(kvs.type_of("coins").await.unwrap(), None);
+    };
+    kvs.put("record", &1).await.unwrap();
+    assert_refused().await;
+    kvs.delete("record").await.unwrap();
+    let sword = kvs.database(ONE).register::<u8>("sword");
+    sword.set(&1).await.unwrap();
+    assert_refused().await;
+    sword.delete().await.unwrap();
+
+    // Neither users nor deleted keys count as data.
+    kvs.register::<u8>(kvs::internal::USERS).set(&1).await.unwrap();
+    kvs.load(path, |_| {}).await.unwrap();
+    assert_eq!(kvs.increment("coins", -70).await.unwrap(), 30);
+}
+
+#[tokio::test]
+async fn an_embedded_store_with_data_needs_a_choice() {
+    let directory = tempfile::tempdir().unwrap();
+    needs_a_choice_if_there_is_data(&Kvs::memory(), &directory.path().join("zip")).await;
+}
+
+/// Drops a restore when it begins to load its rows.
+#[cfg(any(feature = "cluster", feature = "fjall", feature = "rocksdb"))]
+async fn interrupt(kvs: &Kvs, path: &Path, options: &RestoreOptions) {
+    let (report, mut reports) = tokio::sync::mpsc::unbounded_channel();
+    tokio::select! {
+        biased;
+        _ = reports.recv() => {}
+        done = kvs.restore(path, options, move |_| _ = report.send(())) => panic!("{done:?}"),
+    }
+}
+
+#[cfg(any(feature = "fjall", feature = "rocksdb"))]
+#[tokio::test]
+async fn an_embedded_store_does_not_open_after_an_interrupted_restore() {
+    let directory = tempfile::tempdir().unwrap();
+    let [path, data] = ["zip", "data"].map(|name| directory.path().join(name));
+    let source = Kvs::memory();
+    source.put("a", &1).await.unwrap();
+    source.save(&path, |_| {}).await.unwrap();
+    // A background task may keep the directory locked for a moment.
+    let open = async |allow_incomplete| {
+        let options = kvs::Options::new().allow_incomplete(allow_incomplete);
+        let mut opened = None;
+        kvs_testkit::eventually(async || {
+            let result = options.open(&data).await.map_err(|error| error.to_string());
+            let is_settled = result.as_ref().err().is_none_or(|it| it.contains("kvs dump abort"));
+            opened = Some(result);
+            is_settled
+        })
+        .await;
+        opened.unwrap()
+    };
+    for is_repeated in [true, false] {
+        let kvs = open(false).await.unwrap();
+        interrupt(&kvs, &path, &RestoreOptions::default().merge(true)).await;
+        let error = kvs.save(&path, |_| {}).await.unwrap_err();
+        assert!(error.to_string().contains("has incomplete data"), "{error}");
+        drop(kvs);
+        assert!(open(false).await.is_err());
+
+        let kvs = open(true).await.unwrap();
+        if is_repeated {
+            merge(&kvs, &path).await;
+        }
+        assert_eq!(kvs.abort_restore().await.unwrap(), !is_repeated);
+    }
+    assert_eq!(open(false).await.unwrap().get("a").await.unwrap(), Some(1));
+}
+
 /// Retries writes from before and after a backup, with idempotency keys and with command ids.
 async fn retries_count_once(kvs: &Kvs, path: &Path) {
     let credit = async |name: &str, coins: i64, order: &CallOptions| {
@@ -115,7 +198,7 @@ async fn retries_count_once(kvs: &Kvs, path: &Path) {
 
     for (options, closed) in [
         (all().name("{w}allet"), Some(1)),
-        (all(), Some(1)),
+        (all().merge(true), Some(1)),
         (all().prefix("{w}").replace(true), None),
         (all().replace(true), None),
     ] {
@@ -194,7 +277,8 @@ async fn users_are_kept_unless_there_are_none_or_the_options_replace_them() {
 
     let directory = tempfile::tempdir().unwrap();
     let (kvs, path) = (Kvs::memory(), directory.path().join("zip"));
-    let (users, merge) = (kvs.register::<kvs::Raw>(kvs::internal::USERS), RestoreOptions::default);
+    let users = kvs.register::<kvs::Raw>(kvs::internal::USERS);
+    let merge = || RestoreOptions::default().merge(true);
     // The version, whether `default` is disabled, and the number of users.
     let [old, new, none] = [1, 2, 0].map(|count| kvs::Raw(vec![1, 0, count]));
     kvs.increment("a", 1).await.unwrap();
@@ -278,9 +362,11 @@ async fn closings_outlive_their_boards(kvs: &Kvs, path: &Path) {
     };
     let expected = ["deleted 2500", "expired 2", "reused 3", "reused 4"];
     // The first restore meets the original closings, and the second one their copies.
-    kvs.load(path, |_| {}).await.unwrap();
+    merge(kvs, path).await;
     for replace in [false, true, false] {
-        kvs.restore(path, &RestoreOptions::default().replace(replace), |_| {}).await.unwrap();
+        kvs.restore(path, &RestoreOptions::default().merge(true).replace(replace), |_| {})
+            .await
+            .unwrap();
         assert_eq!(delivered().await, expected, "replace: {replace}");
         assert_eq!(kvs.type_of("deleted").await.unwrap(), None);
         assert_eq!(kvs.hash::<u8>("reused").get("field").await.unwrap(), Some(1));
@@ -288,7 +374,7 @@ async fn closings_outlive_their_boards(kvs: &Kvs, path: &Path) {
     kvs.restore(path, &RestoreOptions::default().name("reused"), |_| {}).await.unwrap();
     assert_eq!(delivered().await, expected[2..]);
     kvs.files("deleted").put_bytes("file", b"text").await.unwrap();
-    kvs.load(path, |_| {}).await.unwrap();
+    merge(kvs, path).await;
     assert_eq!(kvs.type_of("deleted").await.unwrap().as_deref(), Some("directory"));
 }
 
@@ -304,6 +390,42 @@ mod cluster {
 
     use super::*;
     use crate::nodes::start_node;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_cluster_with_data_needs_a_choice() {
+        let directory = tempfile::tempdir().unwrap();
+        let kvs = start_node(directory.path()).await;
+        needs_a_choice_if_there_is_data(&kvs, &directory.path().join("zip")).await;
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn keys_stay_closed_after_any_interrupted_restore_of_several() {
+        let directory = tempfile::tempdir().unwrap();
+        let (source, path) = (Kvs::memory(), directory.path().join("zip"));
+        write(&source, "a/", 1).await;
+        source.save(&path, |_| {}).await.unwrap();
+        let (kvs, all) = (start_node(directory.path()).await, RestoreOptions::default);
+        let layout = || kvs.node().unwrap().layout().unwrap();
+        for options in [all(), all().merge(true), all().prefix("a/"), all().name("a/files")] {
+            interrupt(&kvs, &path, &options).await;
+            kvs_testkit::eventually(async || {
+                layout().saver().is_some_and(|it| it.is_interrupted())
+            })
+            .await;
+            let error = kvs.files("a/files").size("file").await.unwrap_err();
+            assert!(error.to_string().contains("the data is incomplete"), "{error}");
+            kvs.load(&path, |_| {}).await.unwrap_err();
+            kvs.restore(&path, &options.merge(true), |_| {}).await.unwrap();
+            assert_version(&kvs, "a/", 1).await;
+        }
+
+        // One key is whole at once, so other clients aren't held up.
+        let version = layout().version();
+        kvs.restore(&path, &all().name("a/hash"), |_| {}).await.unwrap();
+        assert_eq!(layout().version(), version);
+        kvs.shutdown().await;
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_retry_counts_once_after_a_restore() {
@@ -382,7 +504,8 @@ mod cluster {
         let (kvs, path) = (start_node(directory.path()).await, directory.path().join("zip"));
         std::fs::write(&path, include_bytes!("archive.v1.zip")).unwrap();
         let order = CallOptions::default().idempotency_key(IdempotencyKey::new("order").unwrap());
-        let (posts, options) = (|| kvs.feed::<String>("posts"), RestoreOptions::default());
+        let (posts, options) =
+            (|| kvs.feed::<String>("posts"), RestoreOptions::default().merge(true));
         for _ in 0..2 {
             let report = kvs.restore_with_report(&path, &options, |_| {}).await.unwrap();
             assert!(report.retry_warning.unwrap().contains("has no idempotency keys"));
@@ -440,7 +563,7 @@ mod cluster {
         write(&kvs, "a/", 1).await;
         kvs.save(&path, |_| {}).await.unwrap();
         // The restore 7 begins, flushes, and is interrupted.
-        for request in [&[1_u8, 1, 9, 7, 0, 0][..], &[1, 1, 5, 7], &[1, 1, 3, 7]] {
+        for request in [&[1_u8, 1, 0, 7, 0, 0, 1][..], &[1, 1, 5, 7], &[1, 1, 3, 7]] {
             kvs.answer_restore(request).await.unwrap();
         }
         let eventual = kvs::CallOptions::default().consistency(kvs::Consistency::Eventual);
@@ -469,7 +592,7 @@ mod cluster {
         kvs.put("b/1", &1).await.unwrap();
         kvs.save(&path, |_| {}).await.unwrap();
         // The restore 7 of the prefix `a/` begins, and is interrupted.
-        for request in [&[1, 1, 9, 7, 0, 1, 2, b'a', b'/', 0][..], &[1, 1, 3, 7]] {
+        for request in [&[1, 1, 0, 7, 0, 1, 2, b'a', b'/', 0, 1][..], &[1, 1, 3, 7]] {
             kvs.answer_restore(request).await.unwrap();
         }
         let replace = || RestoreOptions::default().replace(true);
@@ -484,11 +607,12 @@ mod cluster {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_replacing_restore_loads_the_users_of_another_cluster() {
+    async fn a_rebuilt_cluster_gets_the_users_of_an_archive_only_once() {
         use RestoredUsers::{Kept, Loaded, Replaced};
 
         let directory = tempfile::tempdir().unwrap();
-        let (path, merge) = (directory.path().join("zip"), RestoreOptions::default);
+        let (path, merge) =
+            (directory.path().join("zip"), || RestoreOptions::default().merge(true));
         let [old, new, none] = [1, 2, 0].map(|count| kvs::Raw(vec![1, 0, count]));
         let lost = start_node(&directory.path().join("lost")).await;
         lost.register::<kvs::Raw>(kvs::internal::USERS).set(&old).await.unwrap();
@@ -497,11 +621,13 @@ mod cluster {
 
         let kvs = start_node(&directory.path().join("rebuilt")).await;
         let users = kvs.register::<kvs::Raw>(kvs::internal::USERS);
+        let first = kvs.restore_with_report(&path, &merge(), |_| {}).await.unwrap();
+        assert_eq!(first.users, Some(Loaded));
         for (current, options, expected) in [
             (&new, merge(), Kept),
-            (&new, merge().replace(true).replace_users(false), Kept),
-            (&new, merge().replace(true), Replaced),
-            (&none, merge(), Loaded),
+            (&new, merge().replace(true), Kept),
+            (&none, merge().replace(true), Kept),
+            (&new, merge().replace_users(true), Replaced),
         ] {
             users.set(current).await.unwrap();
             let report = kvs.restore_with_report(&path, &options, |_| {}).await.unwrap();

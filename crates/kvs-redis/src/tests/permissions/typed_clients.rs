@@ -210,7 +210,6 @@ async fn a_denied_del_does_not_hide_why_an_import_failed() {
 async fn a_restore_that_needs_a_denied_del_changes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let (source, path) = (Kvs::memory(), directory.path().join("zip"));
-    source.increment("count", 1).await.unwrap();
     source.increment("search/players", 7).await.unwrap();
     source.save(&path, |_| {}).await.unwrap();
     let fixture = Fixture::start().await;
@@ -218,14 +217,14 @@ async fn a_restore_that_needs_a_denied_del_changes_nothing() {
     let store = &fixture.server.kvs;
 
     let limited = fixture.connect("limited", "~* +@all -del").await;
-    assert_refused(limited.load(&path, |_| {}).await);
+    let options = kvs::archive::RestoreOptions::default().name("search/players");
+    assert_refused(limited.restore(&path, &options, |_| {}).await);
     assert_eq!(store.indexes().await.unwrap(), ["players"]);
-    assert_eq!(store.register::<i64>("count").get().await.unwrap(), None);
 
-    fixture.connect("full", "~* +@all").await.load(&path, |_| {}).await.unwrap();
+    fixture.connect("full", "~* +@all").await.restore(&path, &options, |_| {}).await.unwrap();
     assert_eq!(store.register::<i64>("search/players").get().await.unwrap(), Some(7));
     // No index is in the way now, so the restore needs no `DEL`.
-    limited.load(&path, |_| {}).await.unwrap();
+    limited.restore(&path, &options, |_| {}).await.unwrap();
 }
 
 #[tokio::test]

@@ -76,7 +76,7 @@ pub(crate) enum DumpCommand {
     /// Let retention delete a pinned backup again; needs no store
     #[cfg(feature = "server")]
     Unpin(ScheduledArchiveArgs),
-    /// Make a cluster writable again after an interrupted `kvs dump load --replace`, keeping the partly restored data
+    /// Open a cluster or a store again after an interrupted `kvs dump load`, keeping the partly restored data
     Abort,
     /// Create a key for --backup-key-file; needs no store
     ///

@@ -28,17 +28,21 @@ pub(crate) struct RestoreArgs {
     #[arg(long)]
     pub(crate) prefix: Option<String>,
     /// DANGER: first delete all current data, or the part that --name or --prefix selects; confirm with
-    /// --delete-current-data. A cluster is read-only until the restore has finished
+    /// --delete-current-data
     #[arg(long)]
     pub(crate) replace: bool,
     /// Confirm that --replace may delete data that is not in the archive
     #[arg(long, requires = "replace")]
     pub(crate) delete_current_data: bool,
-    /// Replace the cluster's users with the archive's, which brings back removed users and old passwords. A full
-    /// restore does this anyway if the cluster has never had users, or with --replace if the archive doesn't have this cluster's id
+    /// Load the whole archive on top of the current data. Keys that the archive lacks stay, so a later transaction may
+    /// be undone only in part
+    #[arg(long, conflicts_with = "replace")]
+    pub(crate) merge: bool,
+    /// Replace the cluster's users with the archive's, which brings back removed users and old passwords. Without
+    /// this flag, only a cluster that has never had users gets the archive's
     #[arg(long, conflicts_with = "keep_users")]
     pub(crate) replace_users: bool,
-    /// Don't restore the archive's users, even from another cluster's archive or into a cluster without users
+    /// Don't restore the archive's users, even into a cluster that has never had users
     #[arg(long)]
     pub(crate) keep_users: bool,
 }

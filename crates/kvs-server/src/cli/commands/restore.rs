@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use indicatif::HumanCount;
 use jiff::Timestamp;
 use kvs::Kvs;
-use kvs::archive::{self, RestoreOptions, RestoreReport, RestoredUsers, Summary};
+use kvs::archive::{self, ArchiveError, RestoreOptions, RestoreReport, RestoredUsers, Summary};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::one_line;
 use kvs_terminal::Output;
@@ -19,6 +19,11 @@ use super::ring::ClusterName;
 use crate::cli::args::{ArchiveArgs, RestoreArgs};
 use crate::cli::target::Target;
 use crate::signals::Signals;
+
+const NOT_EMPTY: &str = "the target already has data, so nothing was changed. Add --replace to delete that data first, --name or \
+    --prefix to restore only some keys, or --merge to overwrite the keys that the backup has, which can undo a part of a transaction";
+const STOPPED: &str = "the restore was stopped, and its keys may stay closed until you repeat it (with --replace if the target was \
+    empty before), or run `kvs dump abort`";
 
 /// An archive that is ready to be loaded, and the store for it.
 pub(crate) struct Prepared {
@@ -63,7 +68,7 @@ pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -
         prepare(&args, target).await
     };
     let Prepared { local, kvs, source } = unless_stopped(&mut signals, Box::pin(prepared)).await?;
-    let mut options = RestoreOptions::default().replace(args.replace);
+    let mut options = RestoreOptions::default().replace(args.replace).merge(args.merge);
     if args.replace_users || args.keep_users {
         options = options.replace_users(args.replace_users);
     }
@@ -79,14 +84,11 @@ pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -
     });
     let report = tokio::select! {
         biased;
-        report = restored => report.map_err(|error| local.explain(error))?,
-        _ = signals.next() => {
-            let mut what = "the restore was stopped, and the data may be incomplete; run it again".to_owned();
-            if args.replace && !target.connect.is_empty() {
-                what += ". The cluster may stay read-only until then, or until you run `kvs dump abort`";
-            }
-            return Err(Failure::Incomplete { what, source: None });
-        }
+        report = restored => report.map_err(|error| match error {
+            kvs::Error::Archive(ArchiveError::NotEmpty { .. }) => Failure::Refused(NOT_EMPTY.to_owned()),
+            error => local.explain(error),
+        })?,
+        _ = signals.next() => return Err(Failure::Incomplete { what: STOPPED.to_owned(), source: None }),
     };
     let users = match report.users {
         None => "",
@@ -129,7 +131,7 @@ async fn prepare(args: &RestoreArgs, target: &Target) -> Result<Prepared> {
         // Verify first, so that an invalid file does not leave an empty store behind.
         archive::check(local.path()).await.map_err(explain)?;
     }
-    Ok(Prepared { local, kvs: target.open_or_create().await?, source: None })
+    Ok(Prepared { local, kvs: target.open_for_restore().await?, source: None })
 }
 
 /// Fetches and decrypts the archive to load. If the location may be a directory of backups, the error says how to restore from one.
@@ -210,19 +212,15 @@ pub(super) async fn needs_confirmation(
     let read_only = match target.connect.is_empty() {
         true => "",
         false => {
-            " The cluster refuses writes until the restore has finished, and may refuse reads of that data."
+            " The cluster refuses writes until the restore has finished, and reads of that data too."
         }
     };
     let users = match (args.replace_users, has_users) {
         (true, Some(true)) => " The backup's users and passwords replace the current ones.",
         (true, None) => " If the backup has users, they replace the current ones.",
         _ if args.replace_users || args.keep_users || args.is_partial() => "",
-        (_, Some(true) | None) if target.connect.is_empty() => {
-            " If the backup has a cluster's id, its users replace the current ones, unless you use --keep-users."
-        }
         (_, Some(true) | None) => {
-            " If the backup has this cluster's id, the current users and passwords stay, unless you use --replace-users. Otherwise \
-             the backup's users replace them, unless you use --keep-users."
+            " Existing users and passwords stay, unless you use --replace-users."
         }
         _ => "",
     };
@@ -260,9 +258,12 @@ pub(super) fn records_note(records_ms: u64) -> String {
 }
 
 pub(crate) async fn abort(target: &Target, out: &mut Output) -> Result {
-    let is_aborted = target.open().await?.abort_restore().await?;
+    if target.connect.is_empty() {
+        target.store.check_exists()?;
+    }
+    let is_aborted = target.open_for_restore().await?.abort_restore().await?;
     let text = match is_aborted {
-        true => "the cluster accepts writes again; its data is only partly restored",
+        true => "reads and writes are accepted again; the data is only partly restored",
         false => "there is no interrupted restore",
     };
     out.line(text, &json!({ "aborted": is_aborted }))

@@ -75,7 +75,7 @@ type OnProgress<'a> = &'a mut (dyn FnMut(ReplayProgress) + Send);
 
 impl Repository {
     /// Writes the state at `point` to the archive `path`, which appears only if all segments are intact. It needs space in the
-    /// temporary directory for twice the uncompressed base and segments. A time inside a replacing restore or a flush is refused,
+    /// temporary directory for twice the uncompressed base and segments. A time inside a restore or a flush is refused,
     /// and so is one at which the entries have only a part of a transaction.
     #[boxed]
     pub async fn replay(
@@ -100,7 +100,6 @@ impl Repository {
         };
         let mut rows = Rows::new();
 
-        writer.cluster_id.clone_from(&archive.cluster_id);
         let (mut pages, mut count) = (archive.all_pages(|_| {}), 0);
         while let Some(page) = pages.try_next().await? {
             rows.check_space(reserve)?;

@@ -1,4 +1,4 @@
-//! Finds the times at which a replacing restore or a flush was unfinished, from their [`Marker`]s.
+//! Finds the times at which a restore or a flush was unfinished, from their [`Marker`]s.
 
 use kvs_core::Result;
 use kvs_rng::layout::Loading;
@@ -112,7 +112,7 @@ impl Unfinished {
     /// Returns the reason why `time_ms` has partial data, if it has.
     pub(super) fn refusal(&self, time_ms: u64) -> Option<ShippingError> {
         let span = self.during(time_ms, time_ms).min_by_key(|span| span.from_ms)?;
-        let job = if matches!(span.job, Job::Flush(_)) { "flush" } else { "replacing restore" };
+        let job = if matches!(span.job, Job::Flush(_)) { "flush" } else { "restore" };
         let before = time(span.from_ms.saturating_sub(1));
         let problem = match span.backlog_ms.is_some_and(|ms| ms <= time_ms) {
             true => format!("the records of a {job} were still being copied then"),

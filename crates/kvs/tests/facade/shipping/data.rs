@@ -108,7 +108,7 @@ async fn an_unfinished_restore_is_not_replayed_read_or_called_consistent() {
     primary.add_base("base").await;
     let (standby, _tasks) = primary.standby(&second).await;
     // The restore 7 begins, flushes, and is interrupted.
-    for request in [&[1_u8, 1, 9, 7, 0, 0][..], &[1, 1, 5, 7], &[1, 1, 3, 7]] {
+    for request in [&[1_u8, 1, 0, 7, 0, 0, 1][..], &[1, 1, 5, 7], &[1, 1, 3, 7]] {
         kvs.answer_restore(request).await.unwrap();
     }
     primary.caught_up(&standby).await;

@@ -88,7 +88,7 @@ pub(crate) async fn prepare_load(
     let text = describe_source(&point, &replayed);
     let Replayed { time_ms, cluster, chain, skipped_bases, .. } = replayed;
     let source = Some(Source { time_ms, cluster, chain, skipped_bases, text });
-    Ok(Prepared { local, kvs: target.open_or_create().await?, source })
+    Ok(Prepared { local, kvs: target.open_for_restore().await?, source })
 }
 
 async fn locate(

@@ -52,7 +52,6 @@ impl Shipper {
         let extension = last.records_ms.map(|ms| self.extension(0, ms, 0));
         let mut writer = ArchiveWriter::create(path, kvs.reserve_guard().await?).await?;
         writer.is_base = true;
-        writer.cluster_id = Some(layout.cluster().to_string());
         let snapshot = ClusterSnapshot::take(kvs).await?;
         let snapshot = snapshot.ok_or_else(|| {
             refused("a continuous backup needs a backend with snapshots on all nodes")
