@@ -10,8 +10,11 @@ use kvs_transfer::location::local::detached;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 use tokio::time::{sleep, timeout};
 
-const TARGET: &str = "kvs::serve::backups::command";
-
+/// Runs its first argument so that any failed step fails it, even inside a pipeline. An older `sh` has no `pipefail`.
+const STRICT_SHELL: &str = r#"
+    if (set -o pipefail) 2> /dev/null; then shell=sh; else shell=bash; fi
+    exec "$shell" -e -o pipefail -c "$1"
+"#;
 /// How often the command is checked for having exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How much of the end of the command's stderr an error quotes.
@@ -23,11 +26,11 @@ const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 /// command and its children.
 ///
 /// # Errors
-/// Fails unless the command reads the whole archive and exits with code 0.
+/// Fails unless the command reads the whole archive, and all its steps exit with code 0.
 pub(super) async fn send(archive: Payload, command: &str, name: &str) -> io::Result<()> {
     let ((mut unread, mut stdin), (errors, stderr)) = (io::pipe()?, io::pipe()?);
     let child = Command::new("sh")
-        .args(["-c", command])
+        .args(["-c", STRICT_SHELL, "sh", command])
         .env("KVS_BACKUP_NAME", name)
         .stdin(unread.try_clone()?)
         .stdout(Stdio::null())
@@ -54,19 +57,7 @@ pub(super) async fn send(archive: Payload, command: &str, name: &str) -> io::Res
     if detached(move || unread.read(&mut [0])).await? > 0 {
         return Err(io::Error::other("the command exited without reading the whole archive"));
     }
-    if may_hide_failures(command) {
-        tracing::warn!(
-            target: TARGET,
-            "the backup may be incomplete, because `sh` ignores failures before the last command of a pipeline; \
-             wrap the pipeline in `bash -o pipefail -c '...'`"
-        );
-    }
     sent.await
-}
-
-/// Returns whether `command` seems to have a pipeline, but no `pipefail`.
-fn may_hide_failures(command: &str) -> bool {
-    command.split("||").any(|part| part.contains('|')) && !command.contains("pipefail")
 }
 
 /// Reads a stream to its end, and returns its last bytes as one line.
@@ -107,6 +98,8 @@ mod tests {
             for (command, expected) in [
                 ("true", "without reading the whole archive"),
                 ("cat; exit 3", "failed (exit status: 3)"),
+                ("cat | (cat > /dev/null; exit 4) | cat", "failed (exit status: 4)"),
+                ("cat > /dev/null; false; true", "failed (exit status: 1)"),
                 ("echo no space >&2; exit 1", "failed (exit status: 1)"),
             ] {
                 let error = send(archive(), command, "x").await.unwrap_err().to_string();
@@ -126,12 +119,5 @@ mod tests {
     fn only_the_end_of_stderr_is_kept() {
         let text = tail(format!("{}\nno space\n", "x".repeat(10_000)).as_bytes()).unwrap();
         assert!(text.ends_with("x no space") && text.len() < STDERR_BYTES_MAX, "{text}");
-    }
-
-    #[test]
-    fn only_pipelines_without_pipefail_hide_failures() {
-        assert!(may_hide_failures("encrypt | upload"));
-        assert!(!may_hide_failures("upload || exit 1"));
-        assert!(!may_hide_failures("bash -o pipefail -c 'encrypt | upload'"));
     }
 }
