@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::error::{Result, ShippingError, refused, time};
 use super::format::{BaseId, SegmentId, short_id};
 use super::history::{Cluster, History};
-use super::repository::{Repository, intact};
+use super::repository::{MISSING, Repository, intact};
 
 /// The time to restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -280,7 +280,9 @@ impl Repository {
             let first = newest.after.next();
             let from = first.at(first.number.max(known));
             let mut last = self.last_after(&from).await?.unwrap_or(from);
-            let (mut until_ms, mut records_ms, mut damage) = (newest.time_ms, None, None);
+            let mut damage =
+                self.lost_after(&last).await?.map(|it| self.unusable(&it.name(), MISSING));
+            let (mut until_ms, mut records_ms) = (newest.time_ms, None);
             while last >= first {
                 match self.existing_segment(&last).await {
                     Ok(segment) => {

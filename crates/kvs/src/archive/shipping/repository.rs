@@ -85,9 +85,24 @@ impl Repository {
         self.segment(id).await?.ok_or_else(|| self.unusable(&id.name(), MISSING))
     }
 
+    /// Reads the watermark of the chain of `id`, whichever segment it follows.
+    pub(super) async fn last_watermark(&self, id: &SegmentId) -> Result<Option<Segment>> {
+        self.read(&id.watermark_name()).await
+    }
+
+    /// Returns the segment after `last` that the watermark proves to have been stored, if it is gone.
+    pub(super) async fn lost_after(&self, last: &SegmentId) -> Result<Option<SegmentId>> {
+        let named = intact(self.last_watermark(last).await)?.flatten().map(|it| it.header.id);
+        let Some(named) = named.filter(|it| it.is_in_chain_of(last) && it > last) else {
+            return Ok(None);
+        };
+        // The chain may have grown since `last` was listed.
+        Ok((!self.exists(&named.name()).await?).then_some(named))
+    }
+
     /// Reads the chain's watermark, if it follows the segment `id`. A damaged one only shortens the span.
     pub(super) async fn watermark(&self, id: &SegmentId) -> Result<Option<Segment>> {
-        let watermark: Option<Segment> = intact(self.read(&id.watermark_name()).await)?.flatten();
+        let watermark = intact(self.last_watermark(id).await)?.flatten();
         Ok(watermark.filter(|it| it.header.id == *id))
     }
 
@@ -234,6 +249,14 @@ pub(super) fn intact<T>(read: Result<T>) -> Result<Option<T>> {
     match read {
         Err(ShippingError::Unusable { .. }) => Ok(None),
         read => read.map(Some),
+    }
+}
+
+/// Separates the problem of an unusable object from the failures of the storage.
+pub(super) fn damage<T>(read: Result<T>) -> Result<Result<T, String>> {
+    match read {
+        Err(ShippingError::Unusable { name, problem }) => Ok(Err(format!("{name} {problem}"))),
+        read => read.map(Ok),
     }
 }
 

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use futures_util::StreamExt;
 use kvs_macros::boxed;
 use serde::Serialize;
+use serde::de::IgnoredAny;
 
-use super::error::{Result, ShippingError, time};
+use super::error::{Result, time};
 use super::format::{BaseId, Checksum, Segment, SegmentId};
-use super::history::History;
+use super::history::{self, History, Origin, Succession};
 use super::locate::{Chain, Span};
-use super::repository::{MISSING, Repository, intact};
+use super::repository::{MISSING, Repository, damage, intact};
 
 /// The maximum number of problems in a report.
 const PROBLEMS_MAX: usize = 100;
@@ -74,10 +75,7 @@ impl Inventory {
 
     /// Keeps the problem of an object, and returns the result of reading any other.
     fn note<T>(&mut self, object: Object, read: Result<T>) -> Result<Option<T>> {
-        if let Err(ShippingError::Unusable { name, problem }) = &read {
-            self.problems.push((object, format!("{name} {problem}")));
-        }
-        intact(read)
+        Ok(damage(read)?.map_err(|problem| self.problems.push((object, problem))).ok())
     }
 }
 
@@ -92,7 +90,7 @@ impl Repository {
         self.report(&history, chains).await
     }
 
-    /// Like [`survey`](Self::survey), but reads and checks every base and segment.
+    /// Like [`survey`](Self::survey), but reads and checks every object.
     #[boxed]
     pub async fn verify(&self, cluster: Option<&str>, progress: OnProgress<'_>) -> Result<Report> {
         let history = self.history(cluster).await?;
@@ -105,9 +103,34 @@ impl Repository {
         };
         for (chain, inventory) in &mut chains {
             self.verify_chain(&chain.last, inventory, &mut advance).await?;
+            let watermark = self.last_watermark(&chain.last).await;
+            inventory.note(Object::Segment(chain.last.next().number), watermark)?;
             self.forget_pruned(&chain.last, inventory).await?;
         }
-        self.report(&history, chains).await
+        let mut report = self.report(&history, chains).await?;
+        report.problems.extend(self.verify_history(&history).await?);
+        report.problems.truncate(PROBLEMS_MAX);
+        Ok(report)
+    }
+
+    /// Returns the problems of the files in the history of the clusters that have bases.
+    async fn verify_history(&self, history: &History) -> Result<Vec<String>> {
+        let (mut files, mut problems) = (self.list(history::DIR, "").await?, Vec::new());
+        files.retain(|file| {
+            history.0.iter().any(|(id, it)| !it.bases.is_empty() && file.starts_with(id))
+        });
+        files.sort();
+        for file in files {
+            let name = format!("{}/{file}", history::DIR);
+            let read = match file.rsplit('.').next() {
+                Some("origin") => self.read_json::<Origin>(&name).await.map(drop),
+                Some("promotion") => self.read_json::<Succession>(&name).await.map(drop),
+                Some("choice") => self.read_json::<IgnoredAny>(&name).await.map(drop),
+                _ => continue,
+            };
+            problems.extend(damage(read)?.err());
+        }
+        Ok(problems)
     }
 
     async fn inventories(&self, history: &History) -> Result<Vec<(Chain, Inventory)>> {
