@@ -131,7 +131,7 @@ impl Runner {
         drop([staged.with_extension("zip.partial"), staged].map(StagedFile));
     }
 
-    /// Writes the archive, without ever blocking writes.
+    /// Writes the archive. A backend without snapshots blocks writes for that time.
     async fn save(&self, path: &Path, is_scheduled: bool) -> io::Result<Saved> {
         let dir = self.schedule.staging_dir.clone();
         blocking(move || kvs::env::private::create_dir_all(&dir)).await.map_err(|error| {
@@ -153,7 +153,7 @@ impl Runner {
                 Err(error) => return Err(io::Error::other(error)),
             }
         }
-        let (rows, omission) = match self.kvs.save_online(path.to_owned(), |_| {}).await {
+        let (rows, omission) = match self.kvs.save(path.to_owned(), |_| {}).await {
             Err(kvs::Error::Archive(ArchiveError::Incomplete { rows, keys, .. })) => {
                 (rows, Some(keys))
             }

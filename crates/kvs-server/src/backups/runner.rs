@@ -84,7 +84,7 @@ impl Runner {
         if lacks_snapshots(&self.kvs) {
             tracing::warn!(
                 target: TARGET,
-                "this backend has no snapshots, so scheduled backups are not point-in-time"
+                "this backend has no snapshots, so each scheduled backup blocks writes while it is saved"
             );
         }
         // A crash leaves the archive behind, finished or not, and this node may not run another backup for a long time.
