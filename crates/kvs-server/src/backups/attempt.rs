@@ -1,4 +1,4 @@
-//! Writes, verifies, encrypts and stores one archive, and makes it a base of the continuous backup.
+//! Writes, verifies, encrypts, stores and reads back one archive, and makes it a base of the continuous backup.
 //!
 //! Trouble with log shipping doesn't cost a scheduled backup: an archive that can't be a base is kept as an ordinary one. The retries
 //! are unscheduled, and leave no archive behind when they fail.
@@ -83,7 +83,11 @@ impl Runner {
         let archive = until(stop.as_mut(), Payload::open(&staged.0, keys)).await?;
         let size = archive.size;
         let location = self.store(archive, &name, stop.as_mut()).await?;
+        // Reading it back may need the same disk space.
         drop(staged);
+        if let Some((dir, _)) = self.schedule.directory() {
+            until(stop.as_mut(), Box::pin(self.check_stored(&dir, &name))).await?;
+        }
         let base_error = match self.shipper().zip(base) {
             Some((shipper, Ok(base))) => {
                 until(stop, self.publish(shipper, base, name, *is_scheduled)).await?

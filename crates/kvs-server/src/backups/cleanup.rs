@@ -111,7 +111,13 @@ impl Runner {
             }
             None => Retention::default(),
         };
-        let files = Vec::from_iter(dir.list(s3).await?.into_iter().map(|file| file.name));
+        let mut files = Vec::from_iter(dir.list(s3).await?.into_iter().map(|file| file.name));
+        if is_full {
+            // No good backup has just been read back, so the newest archive may be a damaged one. It must not displace an intact one.
+            let mut damaged = self.shipper().map(Shipper::damaged_archives).unwrap_or_default();
+            damaged.extend(self.backups.damaged_archive());
+            files.retain(|file| !damaged.contains(file));
+        }
 
         let policy = Policy {
             own,

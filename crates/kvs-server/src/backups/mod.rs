@@ -1,12 +1,12 @@
 //! Scheduled and continuous backups, and the standby.
 //!
 //! Every node with a schedule reads the [shared state](kvs_frontend::status::backups) once a second. The job runner chooses one
-//! of them. When a backup is due, that node claims it, writes the archive to a local file, verifies it, stores it, records it, and
-//! applies retention. It renews its claim during that work, and each renewal counts as a heartbeat of the job.
+//! of them. When a backup is due, that node claims it, writes the archive to a local file, verifies it, stores it, reads it back,
+//! records it, and applies retention. It renews its claim during that work, and each renewal counts as a heartbeat of the job.
 //!
 //! - [`schedule`]: the settings. [`runner`]: claims and results. [`attempt`]: one archive.
 //! - [`retention`]: which archives to delete. [`cleanup`]: deletes them. [`data_loss`]: protects the last archive before a loss.
-//! - [`command`]: a shell command as the destination.
+//! - [`command`]: a shell command as the destination. [`scrub`]: reads archives back.
 //! - [`continuous`]: when the [shipped logs](kvs::archive::shipping) need a base. [`standby`]: the settings of a standby.
 
 mod attempt;
@@ -17,6 +17,7 @@ mod data_loss;
 mod retention;
 mod runner;
 mod schedule;
+mod scrub;
 mod standby;
 
 use std::time::Duration;
@@ -112,6 +113,7 @@ async fn run(runner: Runner, stop: watch::Receiver<bool>) {
         () = runner.job.run() => {}
         () = runner.run(stop) => {}
         () = runner.watch_space() => {}
+        () = runner.scrub() => {}
         Some(()) = chain => {}
     }
 }

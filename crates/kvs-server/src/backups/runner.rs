@@ -330,6 +330,13 @@ impl Runner {
 mod tests {
     use super::*;
 
+    /// Runs the backup that is due.
+    async fn back_up(runner: &Runner) {
+        let claimed = runner.claim(&mut None).await.unwrap().unwrap();
+        let (_running, mut stop) = watch::channel(false);
+        Box::pin(runner.back_up(&claimed, &mut stop)).await;
+    }
+
     fn embedded_runner(dir: &std::path::Path) -> Runner {
         let kvs = Kvs::memory();
         let schedule = BackupSchedule::to_command("cat").unwrap().staging_dir(dir);
@@ -385,9 +392,7 @@ mod tests {
             let last =
                 GoodBackup { location, node, started_ms: 1, finished_ms: 2, size: 3, rows: 4 };
             runner.backups.update(|state| state.record_good(&last)).await.unwrap();
-            let claimed = runner.claim(&mut None).await.unwrap().unwrap();
-            let (_running, mut stop) = watch::channel(false);
-            Box::pin(runner.back_up(&claimed, &mut stop)).await;
+            back_up(&runner).await;
 
             let status = runner.backups.last_seen();
             let lacks_key = status.last_failure.map(|it| it.error.contains("--backup-key-file"));
@@ -411,9 +416,32 @@ mod tests {
         assert!(runner.claim(&mut None).await.unwrap().is_none());
 
         let requested_ms = runner.backups.request().await.unwrap();
-        let claimed = runner.claim(&mut None).await.unwrap().unwrap();
-        let (_running, mut stop) = watch::channel(false);
-        Box::pin(runner.back_up(&claimed, &mut stop)).await;
+        back_up(&runner).await;
         assert!(runner.backups.last_seen().result_of(requested_ms).unwrap().is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_damaged_archive_is_reported_and_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let schedule = BackupSchedule::to(dir.path()).unwrap().staging_dir(dir.path());
+        let runner = Runner { schedule, ..embedded_runner(dir.path()) };
+        back_up(&runner).await;
+        let (to, good) = runner.own_archive().unwrap();
+        runner.scrub_archive(&to, &good).await.unwrap();
+        assert_eq!(runner.backups.last_seen().failures, 0);
+
+        let mut bytes = std::fs::read(&good.location).unwrap();
+        bytes[50] ^= 4;
+        std::fs::write(&good.location, bytes).unwrap();
+        runner.scrub_archive(&to, &good).await.unwrap();
+        let status = runner.backups.last_seen();
+        let failure = status.last_failure.unwrap();
+        assert!(failure.error.contains(good.archive()) && failure.error.contains("is damaged"));
+        assert!(status.next_ms.unwrap() <= runner.backups.now_ms() + 5_000, "a backup is due");
+        assert!(runner.own_archive().is_none(), "the damage is reported once");
+
+        // A new archive in this state wouldn't count, and wouldn't stay.
+        runner.check_stored(&to, good.archive()).await.unwrap_err();
+        assert!(!std::fs::exists(&good.location).unwrap());
     }
 }

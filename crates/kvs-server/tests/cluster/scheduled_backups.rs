@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
 use std::process::Output;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use axum::Router;
 use axum::body::Bytes;
-use axum::http::header::{CONTENT_LENGTH, ETAG};
-use axum::http::{Method, StatusCode};
+use axum::http::header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG};
+use axum::http::{Method, StatusCode, Uri};
 use axum::response::IntoResponse;
 use redis::cmd;
 use serde_json::Value;
@@ -215,19 +215,26 @@ fn a_node_serves_and_stops_while_the_object_store_hangs() {
 
 #[test]
 fn failed_retention_is_reported_until_it_succeeds() {
-    let (may_list, size) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    let (may_list, stored) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Bytes::new())));
     let is_allowed = may_list.clone();
-    let s3: Router = Router::new().fallback(move |method: Method, body: Bytes| async move {
-        match method {
-            Method::PUT => {
-                size.store(body.len(), Ordering::Relaxed);
-                [(ETAG, "1")].into_response()
+    let s3: Router =
+        Router::new().fallback(move |method: Method, uri: Uri, body: Bytes| async move {
+            let mut stored = stored.lock().unwrap();
+            match method {
+                Method::PUT => {
+                    *stored = body;
+                    [(ETAG, "1")].into_response()
+                }
+                Method::HEAD => [(CONTENT_LENGTH, stored.len())].into_response(),
+                Method::GET if uri.path().ends_with(".zip") => {
+                    let range = format!("bytes 0-{}/{}", stored.len() - 1, stored.len());
+                    (StatusCode::PARTIAL_CONTENT, [(CONTENT_RANGE, range)], stored.clone())
+                        .into_response()
+                }
+                _ if is_allowed.load(Ordering::Relaxed) => "<ListBucketResult/>".into_response(),
+                _ => StatusCode::FORBIDDEN.into_response(),
             }
-            Method::HEAD => [(CONTENT_LENGTH, size.load(Ordering::Relaxed))].into_response(),
-            _ if is_allowed.load(Ordering::Relaxed) => "<ListBucketResult/>".into_response(),
-            _ => StatusCode::FORBIDDEN.into_response(),
-        }
-    });
+        });
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
     let variables = seaweedfs::variables(&format!("http://{}", listener.local_addr().unwrap()));
@@ -253,6 +260,17 @@ fn failed_retention_is_reported_until_it_succeeds() {
     may_list.store(true, Ordering::Relaxed);
     wait_for_gauge(0);
     assert!(!run(&node, &["dump", "status"]).contains("retention"));
+}
+
+#[cfg(feature = "fs")]
+#[test]
+fn a_backup_without_snapshots_blocks_writes_instead_of_tearing_them() {
+    let directory = TempDir::new().unwrap();
+    let to = directory.path().to_str().unwrap();
+    let node = Node::started(&[&schedule(to)[..], &["--backend", "fs"]].concat());
+    until_true("no write is blocked", || node.redis("INCR goals").contains("backs it up"));
+    next_backup(&node);
+    node.client().retry::<u64>(cmd("INCR").arg("goals"));
 }
 
 #[test]

@@ -56,8 +56,19 @@ impl Kvs {
         }
     }
 
-    /// Returns whether any database has a key or a record. Users, scripts and settings don't count.
-    #[doc(hidden)]
+    /// Returns whether any database has a key or a record. Users, scripts and settings don't count. [`load`](Self::load) refuses such a store.
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let kvs = kvs::Kvs::memory();
+    /// assert!(!kvs.has_data().await?);
+    /// kvs.increment("goals", 1).await?;
+    /// assert!(kvs.has_data().await?);
+    /// # Ok::<(), kvs::Error>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// Fails if a cluster can't list all its keys, for example during a restore.
     #[boxed]
     pub async fn has_data(&self) -> Result<bool, DbaError> {
         self.has_data_among(self.database(Database::ZERO).keys(b"")).await

@@ -191,6 +191,11 @@ impl Backups {
         }
     }
 
+    /// Returns the name of the last archive that was found missing or damaged.
+    pub fn damaged_archive(&self) -> Option<String> {
+        self.remember(None).damaged
+    }
+
     /// Reads the state, if the cluster answers in time.
     #[boxed]
     pub async fn refresh(&self) {

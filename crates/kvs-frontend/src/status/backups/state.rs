@@ -55,15 +55,18 @@ pub struct BackupState {
     /// The last archive that was deleted to free up space.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub evicted: Option<BackupNotice>,
+    /// The name of the last archive that was found missing or damaged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) damaged: Option<String>,
 }
 
 impl BackupState {
     /// Returns when the next scheduled attempt is due, which may be in the past. Time is divided into slots of `every_ms` that
-    /// start at the Unix epoch, and each slot gets one good backup. A restore adds another, and a skipped one is soon tried again.
+    /// start at the Unix epoch, and each slot gets one good backup. A restore or damage adds another, and a skipped one is soon tried again.
     pub fn due_ms(&self, every_ms: u64, now_ms: u64) -> u64 {
         let skipped_ms = self.skipped.as_ref().and_then(|it| plausible(it.at_ms, now_ms));
         let after_skip = skipped_ms.map_or(0, |ms| ms + AFTER_SKIP_MS.min(every_ms));
-        let last_ms = self.last_good_ms(now_ms);
+        let last_ms = self.last_good_ms(now_ms).filter(|_| !self.is_last_damaged());
         let next_slot = last_ms.map_or(0, |ms| (ms / every_ms + 1).saturating_mul(every_ms));
         let after_restore = self
             .restored_ms
@@ -129,8 +132,26 @@ impl BackupState {
 
     /// Records the failure of the attempt that started at `started_ms`. If a request has come since then, the failure is dated before
     /// the request, so that it isn't taken for its result.
-    pub fn record_failure(&mut self, started_ms: u64, mut failure: FailedBackup) {
+    pub fn record_failure(&mut self, started_ms: u64, failure: FailedBackup) {
         self.close_request(started_ms);
+        self.count_failure(started_ms, failure);
+    }
+
+    /// Records that the archive of `good` is lost, which makes a backup due. Returns `false` if it is no longer the last one.
+    pub fn record_damage(&mut self, good: &GoodBackup, failure: &FailedBackup) -> bool {
+        let is_new = self.last_good.as_ref() == Some(good) && !self.is_last_damaged();
+        if is_new {
+            self.damaged = Some(good.archive().to_owned());
+            self.count_failure(0, failure.clone());
+        }
+        is_new
+    }
+
+    fn is_last_damaged(&self) -> bool {
+        self.last_good.as_ref().is_some_and(|it| Some(it.archive()) == self.damaged.as_deref())
+    }
+
+    fn count_failure(&mut self, started_ms: u64, mut failure: FailedBackup) {
         let latest_ms = self.requested_ms.map_or(u64::MAX, |ms| ms - 1);
         failure.at_ms = failure.at_ms.max(started_ms).min(latest_ms);
         (self.last_failure, self.failures) = (Some(failure), self.failures.saturating_add(1));
@@ -276,6 +297,8 @@ pub(super) mod tests {
             r#""pinned":{"at_ms":4,"archive":"a","message":"m"},"evicted":{"at_ms":5,"archive":"a","message":"m"}}"#,
         );
         assert!(serde_json::to_string(&state).unwrap().ends_with(end));
+        state.damaged = Some("a.zip".to_owned());
+        assert!(serde_json::to_string(&state).unwrap().ends_with(r#"},"damaged":"a.zip"}"#));
         assert_eq!(kvs::internal::BACKUP_STATE, b"\xFF\xFFkvsdb\x0E");
     }
 }

@@ -18,7 +18,7 @@
 //!
 //! - `storage`, `format` and `repository`: the stored objects. `entries`: reads them in order.
 //! - `history`: which chain and cluster follows which. `positions`: what the standbys need.
-//! - `primary`: writes the objects. `retention`: deletes them. `verify`: checks them.
+//! - `primary`: writes the objects. `retention`: deletes them. `verify` and `read_back`: check them.
 //! - `locate`, `replay`, `changes` and `standby`: use them. `unfinished`: the times with partial data. `intents`:
 //!   transactions across buckets.
 //! - `job`: runs the shipper, or the standby's follower, on one node at a time. `state`: what they keep in the layout.
@@ -33,6 +33,7 @@ mod job;
 mod locate;
 mod positions;
 mod primary;
+mod read_back;
 mod replay;
 mod repository;
 mod retention;
@@ -47,6 +48,7 @@ pub use error::ShippingError;
 pub use format::{cluster_of_first_segment, is_segment};
 pub use locate::{RestorePoint, Selector, Span, Until};
 pub use primary::{Gap, SavedBase, Shipper, ShippingStatus, WriteStop};
+pub use read_back::{Pace, ReadBack, scrub_interval};
 pub use replay::{ReplayProgress, Replayed};
 pub use repository::Repository;
 pub use retention::{OwnBase, Retention};

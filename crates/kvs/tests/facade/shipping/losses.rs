@@ -62,6 +62,74 @@ async fn a_lost_archive_or_segment_shortens_the_span_and_asks_for_a_base() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_scrub_finds_a_flipped_bit_and_asks_for_a_base() {
+    let flip = async |is_archive: bool| {
+        let primary = Primary::start().await;
+        primary.add_base("first").await;
+        primary.ship_coins(1).await;
+        until("the base is seen", async || primary.status().from_ms.is_some()).await;
+        // The last segment is the hardest case, because a new base can't follow it.
+        let segment = primary.storage.names(".segment").pop().unwrap();
+        if is_archive {
+            let mut bytes = std::fs::read(primary.dir().join("first")).unwrap();
+            bytes[50] ^= 4;
+            std::fs::write(primary.dir().join("first"), bytes).unwrap();
+        } else {
+            primary.storage.objects.lock().get_mut(&segment).unwrap()[10] ^= 4;
+        }
+        until("a base is wanted", async || primary.shipper.needs_base().await).await;
+        let ShippingStatus { from_ms, gap, .. } = primary.status();
+        let (reason, name) = (gap.unwrap().reason, if is_archive { "first" } else { &segment });
+        assert!(from_ms.is_none() && reason.starts_with(&format!("{name} is damaged")), "{reason}");
+        assert_eq!(primary.shipper.damaged_archives().len(), usize::from(is_archive));
+
+        until("an intact segment is the last", async || {
+            is_archive || primary.storage.names(".segment").last() != Some(&segment)
+        })
+        .await;
+        primary.add_base("second").await;
+        until("the span is back", async || primary.status().from_ms.is_some()).await;
+        assert!(!primary.shipper.needs_base().await);
+        assert_eq!(coins(&primary.replayed(Until::Latest).await, "bank").await, 1);
+    };
+    tokio::join!(flip(true), flip(false));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_verification_names_a_lost_last_segment_and_a_damaged_watermark_or_origin() {
+    let primary = Primary::start().await;
+    primary.add_base("base").await;
+    primary.ship_coins(1).await;
+    let (storage, mut intact) = (&primary.storage, BTreeMap::new());
+    let mut seen = (Vec::new(), 0);
+    until("a watermark follows the last segment", async || {
+        let (replacements, segments) =
+            (storage.replacements.load(SeqCst), storage.names(".segment"));
+        intact = storage.objects.lock().clone();
+        if segments != seen.0 {
+            seen = (segments, storage.replacements.load(SeqCst));
+        }
+        replacements > seen.1 && intact.keys().filter(|it| it.ends_with(".segment")).eq(&seen.0)
+    })
+    .await;
+    for kind in [".segment", ".watermark", ".origin"] {
+        let mut objects = intact.clone();
+        let name = intact.keys().rfind(|name| name.ends_with(kind)).unwrap();
+        match kind {
+            ".segment" => drop(objects.remove(name)),
+            _ => objects.get_mut(name).unwrap().truncate(20),
+        }
+        let copy = Objects::on(storage.dir.clone(), Arc::new(Mutex::new(objects)), true);
+        let repository = Repository::new(copy);
+        let problems = repository.verify(None, &mut |_| {}).await.unwrap().problems;
+        assert!(problems.len() == 1 && problems[0].starts_with(name), "{problems:?}");
+        // Only a lost segment has writes that the latest time would silently lack.
+        let latest = repository.locate(&Selector::default(), Until::Latest).await;
+        assert_eq!(latest.is_err(), kind == ".segment", "{latest:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_idle_ring_stores_no_segments_and_its_times_can_be_restored() {
     let primary = Primary::start().await;
     primary.add_base("base").await;

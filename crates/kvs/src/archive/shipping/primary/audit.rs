@@ -1,8 +1,9 @@
-//! Checks regularly that the chain's objects still exist, and whether the ring's history has forked.
+//! Checks regularly that the chain's objects still exist, acts on the damage that the scrub finds, and looks for forks.
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
 
 use super::chain::Break;
 use super::shipper::Shipper;
@@ -26,7 +27,7 @@ const LOSSES_MAX: usize = 8;
 
 impl Shipper {
     /// Audits the chain that begins after `start`. Returns only if an operator has closed it.
-    pub(super) async fn audit(&self, start: &SegmentId) -> Break {
+    pub(super) async fn audit(&self, start: &SegmentId, found_damage: &Notify) -> Break {
         let mut has_failed = false;
         loop {
             let error = match self.audit_once(start).await {
@@ -38,7 +39,8 @@ impl Shipper {
             self.task.update(|status| status.audit_error = error.filter(|_| is_repeated));
             let status = self.task.status();
             let is_urgent = has_failed || status.from_ms.is_none() || status.outdated.is_some();
-            sleep(if is_urgent { SHORT_INTERVAL } else { INTERVAL }).await;
+            let pause = if is_urgent { SHORT_INTERVAL } else { INTERVAL };
+            let _ = timeout(pause, found_damage.notified()).await;
         }
     }
 
@@ -86,7 +88,7 @@ impl Shipper {
             let segments = segments.map_err(|late| repository.failed(&start.dir(), late.into()))?;
             listed = Some(segments?);
         }
-        let inventory = repository.inventory(bases, listed.as_deref(), last).await?;
+        let mut inventory = repository.inventory(bases, listed.as_deref(), last).await?;
         let holes = inventory.problems.iter().filter_map(|(object, _)| match object {
             Object::Segment(number) => Some(start.at(*number)),
             Object::Base(_) => None,
@@ -96,6 +98,7 @@ impl Shipper {
         } else {
             before.hole.filter(|it| it.is_in_chain_of(start))
         };
+        let hole = hole.max(before.scrub.apply(start, bases.first(), &mut inventory));
         let usable =
             Vec::from_iter(inventory.bases.iter().filter(|it| Some(&it.after) >= hole.as_ref()));
         let has_record_log = match usable.last() {

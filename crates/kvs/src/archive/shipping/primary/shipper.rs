@@ -14,6 +14,7 @@ use kvs_rng::layout::{Format, Layout, Shipping};
 use kvs_rng::log::shipping::{Round, RoundError, Run, ShippedEntry};
 use kvs_rng::node::Node;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::chain::{Break, Tail};
@@ -117,7 +118,11 @@ impl Shipper {
         (self.should_ship(&layout) || layout.shipping().is_on).then_some(ShippingStatus {
             lag_ms,
             records_ms,
-            error: status.error.clone().or(status.audit_error.clone()),
+            error: status
+                .error
+                .clone()
+                .or(status.audit_error.clone())
+                .or(status.scrub.error.clone()),
             ..status
         })
     }
@@ -191,10 +196,12 @@ impl Shipper {
     async fn ship(&self) -> Result<()> {
         let Some(tail) = self.take_over().await? else { return Ok(()) };
         let start = tail.header.id.at(0);
+        let found_damage = Notify::new();
         let cause = tokio::select! {
             biased;
             cause = self.ship_rounds(tail) => cause?,
-            cause = self.audit(&start) => Some(cause),
+            cause = self.audit(&start, &found_damage) => Some(cause),
+            never = self.scrub(&start, &found_damage) => match never {},
         };
         let (_, layout) = self.task.ring()?;
         match cause.filter(|_| layout.shipping().chain == start.chain) {

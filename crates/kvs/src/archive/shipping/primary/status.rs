@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::scrub::Scrub;
 use crate::archive::shipping::error::ShippingError;
 use crate::archive::shipping::format::{BaseId, SegmentId};
 use crate::jobs::singleton::Status;
@@ -42,12 +43,13 @@ pub struct ShippingStatus {
     pub(super) has_record_log: bool,
     /// The newest base, if another is needed.
     pub(super) outdated: Option<BaseId>,
-    /// The last missing segment of the chain.
+    /// The last missing or damaged segment of the chain.
     pub(super) hole: Option<SegmentId>,
     /// Why the last two audits have failed.
     pub(super) audit_error: Option<String>,
     /// What the last audit has found to be lost.
     pub(super) losses: Vec<String>,
+    pub(super) scrub: Scrub,
 }
 
 impl ShippingStatus {
