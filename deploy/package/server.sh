@@ -62,7 +62,8 @@ debian() {
   mv "$root"/usr/share/zsh/{site-functions,vendor-completions}
   sed -i 's|/usr/local/bin/|/usr/bin/|' "$root/usr/lib/systemd/system/kvs.service"
   write "$root/usr/share/doc/kvs/copyright" < LICENSE
-  write "$root/etc/kvs/kvs.toml" < deploy/kvs.toml
+  # postinst generates the password.
+  sed 's/^#password-file /password-file /' deploy/kvs.toml | write "$root/etc/kvs/kvs.toml"
   echo /etc/kvs/kvs.toml > "$root/DEBIAN/conffiles"
   (cd "$root" && find usr -type f -exec md5sum {} + > DEBIAN/md5sums)
 

@@ -51,7 +51,7 @@ def service() -> Iterator[redis.Redis]:
     start = [f"{root}{word}" if word.startswith("/") else word for word in unit["ExecStart"].split()]
     log = root / "kvs.log"
     with log.open("w") as output, running(start, {}, stderr=output) as node:
-        yield redis.Redis(ADDRESS, 6380, decode_responses=True)
+        yield redis.Redis(ADDRESS, 6380, password=(root / "etc/kvs/password").read_text().strip(), decode_responses=True)
         # A minimal system has a shell, but no kill binary.
         reload = shlex.split(unit["ExecReload"].replace("${MAINPID}", str(node.pid)))
         assert reload[0] == "/bin/sh"
@@ -83,22 +83,27 @@ def server() -> None:
     check_files(root / "usr")
     assert (root / "etc/passwd").read_text().startswith("kvs:")
 
-    config = root / "etc/kvs/kvs.toml"
+    config, password = root / "etc/kvs/kvs.toml", root / "etc/kvs/password"
+    generated = password.read_text()
+    assert len(generated) > 40 and password.stat().st_mode & 0o777 == 0o640
     settings = re.sub(r'#(\w+-addr = ")127\.0\.0\.1', rf"\g<1>{ADDRESS}", config.read_text())
     assert settings.count(ADDRESS) == 3
+    settings = settings.replace('"/etc/kvs/password"', f'"{password}"')
     config.write_text(settings)
     with service() as client:
         until("a write", lambda: client.set("score", "2:1"))
-        status = run(root / "usr/bin/kvs", "ring", "status", "--connect", f"{ADDRESS}:6380")
+        ask = (root / "usr/bin/kvs", "ring", "status", "--connect", f"{ADDRESS}:6380")
+        assert "password" in refusal(*ask)
+        status = run(*ask, "--password-file", password)
         assert run(KVS, "--version").removeprefix("kvs ") in status, status
 
     # An upgrade keeps the settings and the data, and a purge keeps the data.
     dpkg("--install", deb)
-    assert config.read_text() == settings
+    assert config.read_text() == settings and password.read_text() == generated
     with service() as client:
         assert until("a read", lambda: client.get("score")) == "2:1"
     dpkg("--purge", "kvs")
-    assert not config.exists() and not (root / "usr/bin/kvs").exists()
+    assert not config.exists() and not password.exists() and not (root / "usr/bin/kvs").exists()
     assert any((root / "var/lib/kvs").iterdir())
 
 

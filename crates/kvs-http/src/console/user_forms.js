@@ -2,6 +2,7 @@
 
 import { command, get } from "./api.js";
 import { button, field, form, make, option, panel, quiet } from "./dom.js";
+import { user } from "./session.js";
 
 /** The command rules of each role, as `kvs user` writes them. */
 const ROLES = { "read-only": "+@all -@admin -@write -publish -spublish", "read-write": "+@all -@admin", admin: "+@all" };
@@ -19,7 +20,7 @@ function rightsFields(rules, is_admin) {
   const commands = input(matching(/^([+-].*)/), { pattern: " *([+\\-]\\S+ *)*", title: "Rules such as +@read or -flushdb" });
   const home = input(matching(/^home=(.*)/), { type: "number", min: 0, max: 15, placeholder: "none" });
   const databases = input(matching(/^db=(.*)/) || matching(/^(all)dbs$/) || (matching(/^(resetdbs)$/) && "none"),
-    { placeholder: "all, or only the home", title: "Numbers such as 1,2, or all, or none" });
+    { placeholder: "all shared, or only the home", title: "Numbers such as 1,2, or all, or none" });
   const role = make("select", { onchange: showRole }, [...Object.keys(ROLES), "custom"].map((it) => option(it)));
   const limits = make("div", { class: "row" }, field("Key patterns", keys), field("Channel patterns", channels), field("Databases", databases), field("Home database", home, false),
     quiet("Separate patterns with spaces, as in ", make("code", {}, "shop:* %R~catalog:*"), ". The second pattern allows only reads."));
@@ -34,11 +35,12 @@ function rightsFields(rules, is_admin) {
 
   function groups() {
     if (role.value === "admin") return [["allkeys"], ["allchannels"], ["nohome", "alldbs"], ["+@all"]];
-    const list = databases.value.trim().replace(/[ ,]+/g, ",") || home.value || "all";
+    const list = databases.value.trim().replace(/[ ,]+/g, ",") || home.value;
+    const named = { "": "shareddbs", all: "alldbs", none: "resetdbs" };
     return [
       ["resetkeys", ...words(keys.value).map((it) => /^[~%]/.test(it) ? it : `~${it}`)],
       ["resetchannels", ...words(channels.value).map((it) => `&${it}`)],
-      [home.value ? `home=${home.value}` : "nohome", list === "all" ? "alldbs" : list === "none" ? "resetdbs" : `db=${list}`],
+      [home.value ? `home=${home.value}` : "nohome", named[list] ?? `db=${list}`],
       ["-@all", ...words(commands.value)]];
   }
   return { fields: [field("Role", role, false), custom, limits], groups };
@@ -49,6 +51,8 @@ function passwordField() {
   const typed = input("", { type: "password", autocomplete: "new-password", placeholder: "empty to generate one" });
   async function save(name, rules) {
     const generated = !typed.value && Array.from(crypto.getRandomValues(new Uint8Array(32)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+    // The browser's login dialog would cover a generated password.
+    if (generated && !user.authenticated && rules.includes("allkeys")) throw new Error("Type a password for this admin. You will need it to log in.");
     await command("ACL", "SETUSER", name, ...rules, `>${generated || typed.value}`);
     return generated ? [`Copy the password of ${name} now. It can't be shown again: `, make("code", { class: "secret" }, generated)] : `Saved ${name}.`;
   }

@@ -42,7 +42,7 @@ pub(crate) enum Step {
     User(#[serde(with = "shared")] Arc<User>),
 }
 
-/// Encodes an [`Arc`] as its contents.
+/// Encodes a user for a node that may have another list of users.
 mod shared {
     use std::sync::Arc;
 
@@ -51,7 +51,7 @@ mod shared {
     use super::User;
 
     pub(super) fn serialize<S: Serializer>(user: &Arc<User>, to: S) -> Result<S::Ok, S::Error> {
-        User::serialize(user, to)
+        user.with_listed_databases().serialize(to)
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<User>, D::Error> {

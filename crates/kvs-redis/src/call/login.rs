@@ -83,7 +83,7 @@ impl Client {
 
     /// Applies changes to the users. If there are none, it costs one atomic load.
     ///
-    /// The connection closes if its user was removed or disabled, or has lost one of its subscribed channels.
+    /// The connection closes if its user was removed or disabled, or has lost its password or a subscribed channel.
     pub(crate) fn refresh_user(&mut self) {
         let version = Some(self.server.users.version());
         if mem::replace(&mut self.users_version, version) == version || !self.authenticated {
@@ -108,7 +108,9 @@ impl Call {
         let mut changes = users.changes();
         loop {
             let Some(user) = users.current(&self.user) else {
-                return ErrorReply::new("NOAUTH the user was removed or disabled");
+                return ErrorReply::new(
+                    "NOAUTH the user was removed or disabled, or its password was replaced",
+                );
             };
             if let Some((command, request)) = self.blocking_request.as_deref()
                 && let Err(denied) = access::check(&user, self.database, command, request)

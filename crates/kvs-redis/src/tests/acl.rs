@@ -67,7 +67,7 @@ async fn users_are_created_described_and_removed() {
 async fn a_listed_user_with_a_salted_password_can_be_created_on_another_server() {
     let (one, other) = (start(server(None)).await, start(server(None)).await);
     let mut raw = Raw::connect(&one).await;
-    let listed = raw.replies_to("ACL SETUSER app on >pw ~* +@all\r\nACL LIST\r\n").await;
+    let listed = raw.replies_to("ACL SETUSER app on >pw ~* +@read\r\nACL LIST\r\n").await;
     assert!(!listed.contains(HASH), "{listed}");
     let user = listed.lines().find_map(|line| line.strip_prefix("user app ")).unwrap();
     let requests = format!("ACL SETUSER app {user}\r\nAUTH app pw\r\nACL WHOAMI\r\n");

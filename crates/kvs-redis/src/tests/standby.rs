@@ -188,7 +188,7 @@ async fn searches_logins_waiters_and_flushes_follow_the_primary() {
     raw.prepare(searches).await;
     // The primary is never searched.
     primary.prepare(
-        "HSET h:1 name Arsenal; TABLE.PUT teams 1 '{\"name\":\"Arsenal\"}'; ACL SETUSER ann on >secret ~* +@all; \
+        "HSET h:1 name Arsenal; TABLE.PUT teams 1 '{\"name\":\"Arsenal\"}'; ACL SETUSER ann on >secret ~* +@all -@admin; \
          SELECT 2; SET k 1; FLUSHDB; SELECT 0; XADD news 1 goal Saka"
     ).await;
     assert_eq!(waiter.words().await, ["news", "1-0", "goal", "Saka"]);

@@ -43,6 +43,11 @@ impl ConnectArgs {
         self.connect.is_empty()
     }
 
+    /// Returns the same flags for a client that doesn't log in.
+    pub(crate) fn without_login(&self) -> Self {
+        Self { user: None, password_file: None, ..self.clone() }
+    }
+
     /// Returns the addresses in failover order.
     ///
     /// # Errors

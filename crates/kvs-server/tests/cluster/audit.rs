@@ -69,8 +69,10 @@ fn administrative_requests_and_refusals_are_logged_without_secrets() {
     let mut node = Node::started(&["--buckets", "8"]);
     let directory = node.directory();
     node.redis(
-        "ACL SETUSER carol on >secret ~* &* +@all\r\nACL SETUSER app on >secret ~app:* +@all\r\nACL SETUSER app secret\r\n\
-         AUTH carol secret\r\nSET key secret\r\nCONFIG SET tls-key-file-pass secret\r\nCLIENT KILL ID 999\r\n\
+        "ACL SETUSER app on >secret ~app:* +@all\r\nACL SETUSER app secret\r\nACL SETUSER carol on >secret ~* &* +@all",
+    );
+    node.redis(
+        "AUTH carol secret\r\nSET key secret\r\nCONFIG SET tls-key-file-pass secret\r\nCLIENT KILL ID 999\r\n\
          AUTH secret secret\r\nAUTH app secret\r\nSET other secret\r\nFLUSHALL\r\n\
          EVAL \"return redis.call('GET', 'hidden')\" 0",
     );

@@ -156,9 +156,9 @@ fn a_restore_says_whether_it_kept_the_users() {
     let load = |flags: &[&str]| cluster.run(&[&["dump", "load", &file][..], flags].concat());
     let send = |requests: &str| cluster[0].redis(requests);
     let logs_in = |login: &str| send(&format!("AUTH {login}")).starts_with("+OK");
-    send("SET search/arsenal cached\r\nACL SETUSER former on >leaked ~* +@all");
+    send("SET search/arsenal cached\r\nACL SETUSER former on >leaked ~* +@read");
     cluster.run(&["dump", "save", &file]);
-    send("ACL DELUSER former\r\nACL SETUSER newer on >fresh ~* +@all");
+    send("ACL DELUSER former\r\nACL SETUSER newer on >fresh ~* +@read");
 
     assert!(load(&["--merge"]).contains("users: kept"));
     let replace = ["--replace", "--delete-current-data", "--json"];

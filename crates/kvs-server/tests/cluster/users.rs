@@ -39,8 +39,7 @@ fn users_hold_on_every_node_and_are_backed_up() {
     };
     assert!(!run("user disable default", &[]).status.success());
     let added = run("user add ops --admin --new-password-file", &[&ops_file]);
-    assert!(String::from_utf8_lossy(&added.stderr).contains("kvs user disable default"));
-    stdout_of(as_ops("user disable default", &[]));
+    assert!(String::from_utf8_lossy(&added.stderr).contains("must now log in"), "{added:?}");
     assert_fails(&as_ops("user remove ops", &[]), "the last admin");
 
     let old = stdout_of(as_ops("user add shop --write --home 15 --prefix shop:", &[]));
@@ -56,11 +55,10 @@ fn users_hold_on_every_node_and_are_backed_up() {
     assert!(listed.iter().any(|line| line.starts_with("user ops on #pbkdf2:")), "{listed:?}");
     let repeated = as_ops("user rotate ops --new-password-file", &[&ops_file]);
     assert!(String::from_utf8_lossy(&repeated.stderr).contains("already has this password"));
-    let mut shop = connect(nodes[2], &old).unwrap();
-    let finished = as_ops("user rotate shop --finish", &[]);
-    assert!(String::from_utf8_lossy(&finished.stderr).contains("stay open"), "{finished:?}");
-    stdout_of(finished);
+    let [mut stale, mut shop] = [&old, &new].map(|login| connect(nodes[2], login).unwrap());
+    stdout_of(as_ops("user rotate shop --finish", &[]));
     until_some("the old password still works", || connect(nodes[2], &old).err());
+    assert!(send(&mut stale, "PING").is_err());
     assert_eq!(send(&mut shop, "ACL WHOAMI").unwrap(), "shop");
     for request in ["SET other 1", "FLUSHALL", "ACL LIST", "ACL SETUSER shop allkeys"] {
         assert_eq!(send(&mut shop, request).unwrap_err().code(), Some("NOPERM"), "{request}");
@@ -70,6 +68,8 @@ fn users_hold_on_every_node_and_are_backed_up() {
     stdout_of(run("feed add shop:log sold --user shop --password-file", &[&shop_file]));
     assert_eq!(key_count(&mut shop), 1);
     let mut ops = connect(nodes[1], "ops:ops-secret@").unwrap();
+    // Setting the same password again closes no connection.
+    stdout_of(as_ops("user set ops --new-password-file", &[&ops_file]));
     retry("no flush", || send(&mut ops, "FLUSHALL"));
     assert_eq!(key_count(&mut shop), 0);
     let archive = cluster.file("backup.zip");

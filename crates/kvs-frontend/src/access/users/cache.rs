@@ -13,7 +13,7 @@ use super::guesses::Guesses;
 use super::hash_queue::HashQueue;
 use super::list::UserList;
 use super::login::Credentials;
-use super::password::Digest;
+use super::password::{Digest, PasswordHash};
 use super::refusals::Refusals;
 use super::replication::LocalCopy;
 use super::user::{DEFAULT, Origin, User};
@@ -75,7 +75,7 @@ impl Users {
         self.0.changes.send_replace(());
     }
 
-    /// Replaces the passwords of the password files. Clients that have logged in stay connected.
+    /// Replaces the passwords of the password files. That ends the sessions of the old ones.
     pub fn set_passwords(&self, passwords: Passwords) {
         self.update(|state| state.passwords = passwords);
     }
@@ -100,7 +100,8 @@ impl Users {
     pub fn all(&self) -> Vec<Arc<User>> {
         let list = self.list();
         let default = if self.has_password_file() { &self.0.full } else { &self.0.anonymous };
-        let default = User { is_enabled: !list.is_default_disabled, ..User::clone(default) };
+        let is_enabled = self.has_password_file() || !list.is_default_disabled;
+        let default = User { is_enabled, ..User::clone(default) };
         let mut all: Vec<_> = list.users.values().cloned().chain([Arc::new(default)]).collect();
         all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         all
@@ -152,15 +153,35 @@ impl Users {
         Some(if access == Access::Full { &self.0.full } else { &self.0.read_only }.clone())
     }
 
-    /// Returns the current rights of a user that has logged in, or `None` if it was removed or disabled since.
+    /// Like [`authenticate`](Self::authenticate), for a connection. Its user stays [current](Self::current) only while it has
+    /// this password.
+    pub fn open_session(&self, name: &[u8], password: &[u8]) -> Option<Arc<User>> {
+        let login = Some(PasswordHash::Unsalted(Digest::of(password)));
+        let user = self.authenticate(name, password)?;
+        Some(Arc::new(User { login, ..User::clone(&user) }))
+    }
+
+    /// Returns the current rights of a user that has logged in. Returns `None` if it has since been removed or disabled, or has
+    /// lost the password of its session.
     pub fn current(&self, user: &Arc<User>) -> Option<Arc<User>> {
+        let login = user.login.as_ref().and_then(PasswordHash::digest);
         match user.origin {
             Origin::Stored { .. } => {
-                let found = self.list().get(user.name.as_bytes()).cloned();
-                found.filter(|found| found.origin == user.origin && found.is_enabled)
+                let list = self.list();
+                let found = list.get(user.name.as_bytes()).filter(|found| {
+                    found.origin == user.origin
+                        && login.map_or(found.is_enabled, |digest| found.accepts(digest))
+                })?;
+                Some(Arc::new(User { login: user.login.clone(), ..User::clone(found) }))
             }
             Origin::Anonymous => self.anonymous(),
-            Origin::PasswordFile | Origin::ReadPasswordFile => Some(user.clone()),
+            Origin::PasswordFile | Origin::ReadPasswordFile => {
+                let state = self.0.state.read();
+                let Passwords { full, read_only } = &state.passwords;
+                let secret = if user.is_read_only_password() { read_only } else { full };
+                let digest = secret.as_ref().map(|secret| Digest::of(secret.as_bytes()));
+                (login.is_none() || login == digest.as_ref()).then(|| user.clone())
+            }
         }
     }
 

@@ -87,7 +87,7 @@ impl UserList {
                     _ => return Err(refused(rule, RuleError::DefaultUser)),
                 };
             }
-            return self.check_admins();
+            return Ok(());
         }
         let user = self.users.entry(name.to_owned()).or_insert_with(|| {
             let id = Env::system().random.next_u64();
@@ -97,7 +97,21 @@ impl UserList {
         for rule in rules.iter().map(AsRef::as_ref) {
             user.apply(rule, catalog).map_err(|error| refused(rule, error))?;
         }
-        self.check_admins()
+        self.reserve_homes();
+        Ok(())
+    }
+
+    /// Withholds the home databases from the users that name no databases, except from admins.
+    fn reserve_homes(&mut self) {
+        let homes = self.users.values().map(|user| user.home()).filter(|home| !home.is_zero());
+        let homes = homes.fold(0, |bits, home| bits | (1 << home.number()));
+        for user in self.users.values_mut().map(Arc::make_mut) {
+            // Whether the user is an admin must not depend on the previous value.
+            user.foreign_homes = 0;
+            if !user.is_admin() {
+                user.foreign_homes = homes;
+            }
+        }
     }
 
     /// Like [`set`](Self::set), but stores the passwords of the `salted` hashes in that form. A password that the user had
@@ -148,16 +162,33 @@ impl UserList {
             }
             count += u64::from(self.users.remove(name).is_some());
         }
-        self.check_admins().map(|()| count)
+        self.reserve_homes();
+        Ok(count)
     }
 
-    /// Fails unless an admin can log in. `default` is one while it is enabled.
-    fn check_admins(&self) -> Result<(), ChangeError> {
+    /// Applies `edit`. The first admin ends anonymous access, and the last one must stay unless a password file can replace it.
+    /// After an error, the list must be discarded.
+    pub(super) fn change<T>(
+        &mut self,
+        has_password_file: bool,
+        edit: impl FnOnce(&mut Self) -> Result<T, ChangeError>,
+    ) -> Result<T, ChangeError> {
+        let had_admin = self.has_admin();
+        let result = edit(self)?;
+        let has_admin = self.has_admin();
+        self.is_default_disabled |= has_admin && !had_admin;
+        if has_admin || has_password_file || !self.is_default_disabled {
+            Ok(result)
+        } else {
+            Err(ChangeError::LastAdmin)
+        }
+    }
+
+    /// Returns whether a stored admin can log in.
+    fn has_admin(&self) -> bool {
         let can_log_in =
             |user: &User| user.is_enabled && (user.is_nopass || !user.passwords.is_empty());
-        let has_admin = !self.is_default_disabled
-            || self.users.values().any(|user| user.is_admin() && can_log_in(user));
-        if has_admin { Ok(()) } else { Err(ChangeError::LastAdmin) }
+        self.users.values().any(|user| user.is_admin() && can_log_in(user))
     }
 
     pub(super) fn encode(&self) -> Result<Vec<u8>, ChangeError> {
@@ -184,7 +215,9 @@ impl UserList {
             _ => return Err(DbaError::decode("the users", "the format is unknown")),
         };
         let users = users.into_iter().map(|user| (user.name.clone(), Arc::new(user)));
-        Ok(Self { is_default_disabled, users: users.collect() })
+        let mut list = Self { is_default_disabled, users: users.collect() };
+        list.reserve_homes();
+        Ok(list)
     }
 }
 

@@ -160,8 +160,9 @@ impl Users {
             let old = stored.as_ref().map(|Raw(bytes)| bytes).or(copy.bytes.as_ref());
             let mut list = UserList::decode(old.map_or(BLANK, Vec::as_slice))?;
             list.share_hashes(&self.list());
-            let edit = edit.clone();
-            let (result, list) = blocking(move || edit(&mut list).map(|it| (it, list))).await?;
+            let (edit, has_password_file) = (edit.clone(), self.has_password_file());
+            let change = move || list.change(has_password_file, &*edit).map(|it| (it, list));
+            let (result, list) = blocking(change).await?;
             let new = Raw(list.encode()?);
             if register.compare_and_set(stored.as_ref(), Some(&new)).await? {
                 // Unlike its encoding, the list knows the digests of its new passwords.

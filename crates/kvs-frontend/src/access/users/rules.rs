@@ -83,6 +83,7 @@ impl User {
             "allcommands" | "+@all" => self.commands = CommandRules::all(true),
             "nocommands" | "-@all" => self.commands = CommandRules::all(false),
             "alldbs" => self.databases = Some(u16::MAX),
+            "shareddbs" => self.databases = None,
             "resetdbs" => self.databases = Some(0),
             "nohome" => self.home = None,
             "reset" => *self = Self::new(std::mem::take(&mut self.name), self.origin),

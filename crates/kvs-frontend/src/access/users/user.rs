@@ -91,10 +91,16 @@ pub struct User {
     pub(super) passwords: Vec<PasswordHash>,
     pub(super) keys: Vec<KeyPattern>,
     pub(super) channels: Vec<Vec<u8>>,
-    /// One bit for each database. `None` means only the home database, or all if the user has none.
+    /// One bit for each database. `None` means only the home database, or without one, all but the `foreign_homes`.
     pub(super) databases: Option<u16>,
     pub(super) home: Option<Database>,
     pub(super) commands: CommandRules,
+    /// One bit for each home database that the user gets only by naming it. The list of users derives this.
+    #[serde(skip)]
+    pub(super) foreign_homes: u16,
+    /// The password that a session has logged in with. The session ends when that password is removed.
+    #[serde(skip)]
+    pub(super) login: Option<PasswordHash>,
 }
 
 impl User {
@@ -111,6 +117,8 @@ impl User {
             databases: None,
             home: None,
             commands: CommandRules::all(false),
+            foreign_homes: 0,
+            login: None,
         }
     }
 
@@ -183,10 +191,18 @@ impl User {
     /// Returns one bit for each database that the user may use.
     fn database_bits(&self) -> u16 {
         match (self.home, self.databases) {
-            (None, databases) => databases.unwrap_or(u16::MAX),
+            (None, databases) => databases.unwrap_or(!self.foreign_homes),
             // The home database hides database 0.
             (Some(home), databases) => (databases.unwrap_or(0) & !1) | (1 << home.number()),
         }
+    }
+
+    /// Returns the user with its databases listed, so that its encoding has the same rights without the other users.
+    #[must_use]
+    pub fn with_listed_databases(&self) -> Self {
+        let is_limited = self.databases.is_none() && self.home.is_none() && self.foreign_homes != 0;
+        let databases = if is_limited { Some(self.database_bits()) } else { self.databases };
+        Self { databases, ..self.clone() }
     }
 
     pub fn may_use(&self, database: Database) -> bool {
@@ -276,8 +292,8 @@ impl User {
 
     /// Returns whether both users have the same keys, databases and commands.
     pub(super) fn has_same_rights(&self, other: &Self) -> bool {
-        (&self.keys, self.databases, self.home, &self.commands)
-            == (&other.keys, other.databases, other.home, &other.commands)
+        (&self.keys, self.database_bits(), self.home, &self.commands)
+            == (&other.keys, other.database_bits(), other.home, &other.commands)
     }
 
     pub(super) fn has_all_channels(&self) -> bool {

@@ -109,7 +109,7 @@ pub(crate) fn credentials(
 /// Logs in with the [`credentials`] that the connection has [verified](Client::verify_password). After a wrong password, the
 /// connection keeps its user.
 fn log_in(client: &mut Client, name: &[u8], password: &[u8]) -> CommandResult {
-    let user = client.server.users.authenticate(name, password).ok_or_else(|| {
+    let user = client.server.users.open_session(name, password).ok_or_else(|| {
         ErrorReply::new("WRONGPASS invalid username-password pair or user is disabled.")
     })?;
     client.log_in(user);

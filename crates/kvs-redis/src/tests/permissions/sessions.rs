@@ -2,6 +2,9 @@
 
 use super::super::blocking::until_blocked;
 use super::*;
+use crate::call::Step;
+
+const REVOKED: &str = "-NOAUTH the user was removed or disabled, or its password was replaced\r\n";
 
 #[tokio::test]
 async fn a_connection_logs_in_and_out() {
@@ -49,6 +52,20 @@ async fn database_0_is_the_home_database() {
         admin.run("GET key; SELECT 0; GET key").await,
         "$4\r\nfour\r\n+OK\r\n$4\r\nzero\r\n"
     );
+}
+
+#[tokio::test]
+async fn a_home_database_is_closed_to_users_that_do_not_name_it() {
+    let fixture = Fixture::start().await;
+    fixture.user("jobs", "~* home=2 +@all").await.prepare("SET app:a hidden").await;
+    let mut app = fixture.user("app", APP).await;
+    assert_eq!(app.run("SELECT 1; SELECT 2").await, format!("+OK\r\n{NO_DATABASE}"));
+
+    // The owner of a script's keys gets the user in a message.
+    let user = fixture.users().authenticate(b"app", b"pw").unwrap();
+    let encoded = kvs::internal::binary::append(&Step::User(user), Vec::new()).unwrap();
+    let (Step::User(user), _) = kvs::internal::binary::take(&encoded).unwrap() else { panic!() };
+    assert!(!user.may_use(kvs::Database::new(2).unwrap()));
 }
 
 #[tokio::test]
@@ -128,9 +145,38 @@ async fn changes_apply_to_open_connections() {
     blocked[0].send("BLPOP app:jobs 0\r\n").await;
     until_blocked(&fixture.server, 1).await;
     fixture.users().remove_for_test("app");
-    blocked[0].expect_last("-NOAUTH the user was removed or disabled\r\n").await;
+    blocked[0].expect_last(REVOKED).await;
     idle.expect_end().await;
     subscribers[0].expect_end().await;
+}
+
+#[tokio::test]
+async fn replacing_a_password_closes_its_connections() {
+    let fixture = Fixture::start().await;
+    let (mut admin, mut renewed) = (fixture.admin().await, fixture.admin().await);
+    admin.prepare(&format!("ACL SETUSER app on >pw >new {APP}")).await;
+    let (mut idle, mut blocked) = (fixture.log_in("app").await, fixture.log_in("app").await);
+    blocked.send("BLPOP app:jobs 0\r\n").await;
+    until_blocked(&fixture.server, 1).await;
+    renewed.prepare("AUTH app new").await;
+
+    admin.prepare("ACL SETUSER app resetpass >new").await;
+    blocked.expect_last(REVOKED).await;
+    idle.expect_end().await;
+    assert_eq!(renewed.run("GET app:a").await, "$-1\r\n");
+}
+
+#[tokio::test]
+async fn the_first_admin_ends_anonymous_access() {
+    let fixture = Fixture::start().await;
+    let (mut creator, mut idle) = (fixture.admin().await, fixture.admin().await);
+    idle.prepare("PING").await;
+    creator.send("ACL SETUSER ops on >pw ~* +@all\r\n").await;
+    creator.expect_last("+OK\r\n").await;
+    idle.expect_end().await;
+    fixture.admin().await.assert_reply("GET a\r\n", "-NOAUTH").await;
+    fixture.log_in("ops").await.prepare("ACL SETUSER default on").await;
+    assert_eq!(fixture.admin().await.run("GET a").await, "$-1\r\n");
 }
 
 #[tokio::test]

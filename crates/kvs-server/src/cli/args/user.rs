@@ -11,7 +11,7 @@ pub(crate) enum UserCommand {
     /// Add a user, and print its generated password
     ///
     /// Without --prefix, --read and --write apply to all keys. Without --home or --databases, the user can access all
-    /// databases.
+    /// databases except other users' home databases. Once the first admin is added, clients must log in.
     #[command(group(ArgGroup::new("any").args(["read", "write", "admin", "rules"]).multiple(true).required(true)))]
     Add {
         /// Name of the user
@@ -24,7 +24,7 @@ pub(crate) enum UserCommand {
     /// Change a user's rights, or replace its passwords
     ///
     /// Settings that you omit stay unchanged, but --prefix and --databases replace the previous lists. The change also
-    /// applies to open connections.
+    /// applies to open connections, and closes those that logged in with a replaced password.
     Set {
         /// Name of the user
         name: String,

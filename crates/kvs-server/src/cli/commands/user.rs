@@ -1,8 +1,9 @@
 //! `kvs user`: manages the users of a cluster. It sends servers only the hashes of passwords.
 
 use std::path::Path;
+use std::time::Duration;
 
-use kvs::client::Connection;
+use kvs::client::{ClientError, Connection};
 use kvs_frontend::access::users::{
     DEFAULT, Digest, PASSWORD_BITS, PasswordHash, generate_password,
 };
@@ -18,12 +19,12 @@ use crate::cli::args::user::{NewPassword, Rights, UserCommand};
 use crate::cli::connect::ConnectArgs;
 use crate::cli::input;
 
-const STILL_OPEN: &str = "warning: clients that don't log in still have full access. To refuse them, add an admin and run \
+const STILL_OPEN: &str = "warning: clients that don't log in still have full access. Adding the first admin ends that, and so does \
                           `kvs user disable default`";
+const NOW_CLOSED: &str =
+    "clients must now log in, with --user and --password-file on the command line";
 const FILES_STILL_WORK: &str =
     "the password files keep working until they are removed from the nodes' settings";
-const STILL_CONNECTED: &str = "Redis connections that logged in with an old password stay open. To close them, run \
-                               `CLIENT KILL USER <name>` on every node";
 
 /// Runs a subcommand of `kvs user`.
 pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut Output) -> Result {
@@ -33,6 +34,7 @@ pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut O
         let found = users.iter().find(|user| user.name == name);
         found.ok_or_else(|| Failure::not_found(format!("there is no user named {name:?}")))
     };
+    let was_open = find(DEFAULT).is_ok_and(|default| default.enabled && default.nopass);
     match command {
         UserCommand::Add { name, rights, password } => {
             if find(&name).is_ok() {
@@ -46,31 +48,30 @@ pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut O
             }
             rules.extend(rules_of(rights));
             set(&server, &name, rules, Some(Password::new(&password)?), out).await?;
-            warn_of_shared_home(&server, &name, out.is_json()).await;
-            if find(DEFAULT).is_ok_and(|default| default.enabled && default.nopass) {
-                note(STILL_OPEN, out.is_json());
+            if was_open {
+                let is_closed = requires_login(connect).await;
+                note(if is_closed { NOW_CLOSED } else { STILL_OPEN }, out.is_json());
             }
             Ok(())
         }
         UserCommand::Set { name, rights, password } => {
             let user = find(&name)?;
             let (mut rules, password) = (rules_of(rights), Password::given(&password)?);
+            // A new salt for the same password would close the user's connections.
+            let password = password.map(|it| Password { stored: user.hash_of(&it), ..it });
             rules.extend(password.is_some().then(|| "resetpass".to_owned()));
             if rules.is_empty() {
                 return Err(Failure::Usage("give something to change, such as --read".to_owned()));
             }
-            let replaces_password = password.is_some() && user.passwords > 0;
             set(&server, &name, rules, password, out).await?;
-            warn_of_shared_home(&server, &name, out.is_json()).await;
-            if user.enabled && replaces_password {
-                note(STILL_CONNECTED, out.is_json());
+            if was_open && requires_login(connect).await {
+                note(NOW_CLOSED, out.is_json());
             }
             Ok(())
         }
         UserCommand::Rotate { name, finish: false, password } => {
             let password = Password::new(&password)?;
-            let mut hashes = find(&name)?.hashes.iter().filter_map(|it| PasswordHash::parse(it));
-            if hashes.any(|hash| hash.matches(&password.digest)) {
+            if find(&name)?.hash_of(&password).is_some() {
                 return Err(Failure::Refused(format!("{name:?} already has this password")));
             }
             set(&server, &name, Vec::new(), Some(password), out).await
@@ -78,11 +79,7 @@ pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut O
         UserCommand::Rotate { name, finish: true, .. } => {
             let user = find(&name)?;
             let old = user.hashes.iter().rev().skip(1);
-            set(&server, &name, old.map(|hash| format!("!{hash}")).collect(), None, out).await?;
-            if user.enabled && user.passwords > 1 {
-                note(STILL_CONNECTED, out.is_json());
-            }
-            Ok(())
+            set(&server, &name, old.map(|hash| format!("!{hash}")).collect(), None, out).await
         }
         UserCommand::Enable { name } => {
             set(&server, &find(&name)?.name, words("on"), None, out).await
@@ -122,26 +119,11 @@ async fn set(
     }
 }
 
-/// Warns if the user `name` shares a home database by default, as its owner or as the other user.
-async fn warn_of_shared_home(server: &Connection, name: &str, is_json: bool) {
-    // The change has succeeded, and may have removed the caller's right to list users.
-    let Ok(lines) = server.users().await else { return };
-    let users: Vec<_> = lines.iter().map(|line| Listed::parse(line)).collect();
-    if let Some((owner, other)) = shared_home(&users, name) {
-        let warning = format!(
-            "warning: the key patterns of {other:?} also apply in the home database of {owner:?}. Limit {other:?} with --databases"
-        );
-        note(&warning, is_json);
-    }
-}
-
-/// Returns the owner of a home database, and a user who has all databases by default. One of them is `name`.
-fn shared_home<'a>(users: &'a [Listed], name: &str) -> Option<(&'a str, &'a str)> {
-    let user = users.iter().find(|user| user.name == name)?;
-    let mut pairs = users.iter().flat_map(|other| [(user, other), (other, user)]);
-    let (owner, other) =
-        pairs.find(|(owner, other)| owner.has_rule(&["home="]) && other.is_unconfined())?;
-    Some((owner.name.as_str(), other.name.as_str()))
+/// Returns whether the server now refuses a client that doesn't log in.
+async fn requires_login(connect: &ConnectArgs) -> bool {
+    let Ok(servers) = connect.without_login().servers() else { return false };
+    let asked = async { servers.open_one(Duration::from_secs(5)).await?.users().await };
+    matches!(asked.await, Err(ClientError::Password { .. }))
 }
 
 fn words(text: &str) -> Vec<String> {
@@ -187,6 +169,8 @@ struct Password {
     digest: Digest,
     /// The password itself, if the caller doesn't know it yet.
     generated: Option<String>,
+    /// Its hash, if the user has this password already.
+    stored: Option<PasswordHash>,
 }
 
 impl Password {
@@ -194,15 +178,20 @@ impl Password {
     fn new(source: &NewPassword) -> Result<Self> {
         Ok(Self::given(source)?.unwrap_or_else(|| {
             let password = generate_password(PASSWORD_BITS);
-            Self { digest: Digest::of(password.as_bytes()), generated: Some(password) }
+            Self {
+                digest: Digest::of(password.as_bytes()),
+                generated: Some(password),
+                stored: None,
+            }
         }))
     }
 
     /// Returns the hash to store. A generated password is too long to guess, so its logins needn't pay for a slow hash.
     fn hash(&self) -> PasswordHash {
-        match self.generated {
-            Some(_) => PasswordHash::Unsalted(self.digest),
-            None => PasswordHash::salted(self.digest),
+        match (&self.generated, &self.stored) {
+            (Some(_), _) => PasswordHash::Unsalted(self.digest),
+            (None, Some(stored @ PasswordHash::Salted(_))) => stored.clone(),
+            (None, _) => PasswordHash::salted(self.digest),
         }
     }
 
@@ -217,7 +206,7 @@ impl Password {
                 "--new-password-file: standard input is empty".to_owned(),
             ));
         }
-        Ok(Some(Self { digest: Digest::of(password.as_bytes()), generated: None }))
+        Ok(Some(Self { digest: Digest::of(password.as_bytes()), generated: None, stored: None }))
     }
 }
 
@@ -253,16 +242,10 @@ impl Listed {
         Self { passwords: user.hashes.len(), rules: rules.join(" "), ..user }
     }
 
-    fn has_rule(&self, prefixes: &[&str]) -> bool {
-        self.rules.split(' ').any(|rule| prefixes.iter().any(|prefix| rule.starts_with(*prefix)))
-    }
-
-    /// Returns whether the user has key patterns, but no rule about databases.
-    fn is_unconfined(&self) -> bool {
-        self.enabled
-            && self.name != DEFAULT
-            && self.has_rule(&["~", "%"])
-            && !self.has_rule(&["home=", "db=", "alldbs", "resetdbs"])
+    /// Returns the user's hash of `password`, if it has that password.
+    fn hash_of(&self, password: &Password) -> Option<PasswordHash> {
+        let mut hashes = self.hashes.iter().filter_map(|it| PasswordHash::parse(it));
+        hashes.find(|hash| hash.matches(&password.digest))
     }
 
     fn row(&self) -> [String; 4] {
@@ -282,25 +265,4 @@ fn print<'a>(users: impl IntoIterator<Item = &'a Listed>, out: &mut Output) -> R
     }
     let header = ["user", "state", "passwords", "rules"];
     out.columns(Some(header), [Left, Left, Right, Left], users.into_iter().map(Listed::row))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_home_is_shared_with_users_that_have_no_database_rule() {
-        let users = [
-            "user default on nopass ~* &* +@all",
-            "user ops on ~* &* alldbs +@all",
-            "user web on ~* db=0 +@read",
-            "user jobs on ~* &* home=2 resetdbs +@all -@admin",
-            "user shop on ~shop:* +@read",
-        ]
-        .map(Listed::parse);
-        for name in ["jobs", "shop"] {
-            assert_eq!(shared_home(&users, name), Some(("jobs", "shop")));
-        }
-        assert_eq!(shared_home(&users, "web"), None);
-    }
 }

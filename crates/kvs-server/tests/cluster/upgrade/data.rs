@@ -30,7 +30,7 @@ const DATA: &[(Release, &str, &str)] = &[
     (Third, "ZADD scores 1 #", "ZRANGE scores 0 -1"),
     (Third, "XADD events * kind #", "XRANGE events - +"),
     (Third, "BOARD.DECLARE cup COLUMNS points\r\nBOARD.SUBMIT cup ADD # 30", "BOARD.PAGE cup"),
-    (Third, "ACL SETUSER # on >pw ~* +@all", "AUTH # pw\r\nACL WHOAMI"),
+    (Third, "ACL SETUSER # on >pw ~* +@all -@admin", "AUTH # pw\r\nACL WHOAMI"),
     (
         Fourth,
         "BOARD.DECLARE xp COLUMNS xp PERIODS season COHORT 3 TIERS 2 PROMOTE 1\r\nBOARD.ADD xp # 35",

@@ -33,7 +33,8 @@ const CLIENT_LIST: CommandInfo<'static> =
 const CATALOG: &[CommandInfo<'static>] = &[GET, SET, KEYS, LEAVE, PING, CLIENT_LIST];
 
 fn set(list: &mut UserList, name: &str, rules: &str) -> Result<(), ChangeError> {
-    list.set(name.as_bytes(), &Vec::from_iter(rules.split_whitespace()), CATALOG)
+    let rules = Vec::from_iter(rules.split_whitespace());
+    list.change(false, |list| list.set(name.as_bytes(), &rules, CATALOG))
 }
 
 fn user(rules: &str) -> Arc<User> {
@@ -143,19 +144,62 @@ fn commands_add_up_to_whole_rights() {
 }
 
 #[test]
-fn the_last_admin_stays() {
+fn the_first_admin_ends_anonymous_access_and_the_last_one_stays() {
     let mut list = UserList::default();
     let is_refused = |result| matches!(result, Err(ChangeError::LastAdmin));
     assert!(is_refused(set(&mut list.clone(), "default", "off")));
-    set(&mut list, "ops", "on >pw ~* +@all").unwrap();
-    set(&mut list, "default", "off").unwrap();
+    set(&mut list, "app", "on >pw ~app:* +@all").unwrap();
+    set(&mut list, "ops", "on ~* +@all").unwrap();
+    assert!(!list.is_default_disabled, "no admin can log in yet");
+    set(&mut list, "ops", ">pw").unwrap();
+    assert!(list.is_default_disabled);
     for rules in ["off", "resetpass", "-@admin", "resetkeys", "home=1", "db=0"] {
         assert!(is_refused(set(&mut list.clone(), "ops", rules)), "{rules}");
     }
-    assert!(is_refused(list.clone().remove(&["ops"]).map(drop)));
+    let remove_ops = |has_file| list.clone().change(has_file, |it| it.remove(&["ops"]).map(drop));
+    assert!(is_refused(remove_ops(false)) && remove_ops(true).is_ok());
     assert!(matches!(list.clone().remove(&["default"]), Err(ChangeError::RemovesDefault)));
+    set(&mut list, "default", "on").unwrap();
     set(&mut list, "next", "on >pw ~* +@all").unwrap();
+    assert!(!list.is_default_disabled, "anonymous access was asked for");
     assert_eq!(list.remove(&["ops", "nobody"]).unwrap(), 1);
+}
+
+#[test]
+fn a_home_database_is_shared_only_with_admins_and_users_that_name_it() {
+    let mut list = UserList::default();
+    let users = [
+        ("shop", "~* +@all -@admin", false),
+        ("reset", "~* alldbs shareddbs", false),
+        ("listed", "~* db=2", true),
+        ("all", "~* alldbs", true),
+        ("ops", "~* +@all", true),
+        ("zero", "~* home=0", false),
+        ("jobs", "~* home=2", true),
+    ];
+    users.iter().for_each(|(name, rules, _)| set(&mut list, name, rules).unwrap());
+    let mut list = UserList::decode(&list.encode().unwrap()).unwrap();
+    for (name, _, expected) in users {
+        assert_eq!(list.users[name].may_use(db(2)), expected, "{name}");
+    }
+    assert_eq!(Database::all().filter(|it| list.users["shop"].may_use(*it)).count(), 15);
+    set(&mut list, "shop", "+@all").unwrap();
+    assert!(list.users["shop"].is_admin());
+}
+
+#[test]
+fn a_session_ends_with_its_password() {
+    let files = |full: &str| Passwords { full: Some(full.into()), read_only: Some("some".into()) };
+    let users = Users::from(files("all"));
+    users.set_for_test("app", "on >old >new");
+    let logins = [("app", "old"), ("app", "new"), ("default", "all"), ("default", "some")];
+    let sessions = logins.map(|(name, password)| {
+        let session = users.open_session(name.as_bytes(), password.as_bytes()).unwrap();
+        users.current(&session).unwrap()
+    });
+    users.set_for_test("app", "<old");
+    users.set_passwords(files("fresh"));
+    assert_eq!(sessions.map(|it| users.current(&it).is_some()), [false, true, false, true]);
 }
 
 #[test]
