@@ -40,13 +40,14 @@ test("a member's token shows only its views", async ({ signal }) => {
   const league = await declared("live/league", { cohort: 5 });
   const token = await issueToken(TOKEN_KEY, { memberView: { member: "a", boards: ["live/"], friends: ["b"], top: 2 } });
   const board = client({ token }).board(league.name);
+  await fails(board.live({ top: 2 }).ready(), "forbidden");
+  await league.set("a", 1);
   const views = [
     board.live({ top: 2, signal }),
     board.liveAround("a", 1, { signal }),
     board.liveAmong("a", ["b"], { signal }),
     board.liveCohort("a", { signal }),
   ];
-  await league.set("a", 1);
   await league.set("b", 2);
   for (const view of views) await becomes(() => members(view), ["b", "a"]);
   await fails(board.liveAround("b").ready(), "forbidden");

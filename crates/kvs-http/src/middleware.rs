@@ -106,10 +106,12 @@ impl Endpoint {
         }
         if let Some(token) = tokens::find(&app.token_keys, &head) {
             let response = match tokens::check_is_read(&self.readable, &head) {
-                Ok(()) => tokens::for_any_origin(match tokens::check(app, &token, &mut head) {
-                    Ok(()) => self.audit(&requested, head, body).await,
-                    Err(refused) => refused.into_response(),
-                }),
+                Ok(()) => tokens::for_any_origin(
+                    match Box::pin(tokens::check(app, &token, &mut head)).await {
+                        Ok(()) => self.audit(&requested, head, body).await,
+                        Err(refused) => refused.into_response(),
+                    },
+                ),
                 Err(refused) => refused.into_response(),
             };
             requested.report_if_refused(&app.users, tokens::USER, &response);

@@ -17,11 +17,12 @@ use axum::http::{HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use headers::authorization::Bearer;
 use headers::{Authorization, HeaderMapExt};
-use kvs::Database;
 use kvs::env::{Clock, SystemClock};
+use kvs::{Database, Kvs};
 use kvs_frontend::access::token::{BoardView, Grant, TokenKeys};
 use kvs_frontend::access::users::{Credentials, Right, User};
 use kvs_frontend::access::{check_key, may_read};
+use kvs_frontend::types::board::many::Walk;
 use kvs_frontend::types::board::query::AROUND;
 use metrics::counter;
 
@@ -82,10 +83,14 @@ pub(super) fn check_is_read(readable: &Readable, head: &Parts) -> Result<(), Api
 }
 
 /// Adds a [`Grant`] to a read, if its `token` allows it.
-pub(super) fn check(app: &App, token: &str, head: &mut Parts) -> Result<(), ApiError> {
+pub(super) async fn check(app: &App, token: &str, head: &mut Parts) -> Result<(), ApiError> {
     let now_ms = app.node.kvs().map_or_else(|| SystemClock::default().now_ms(), |it| it.now_ms());
     let names = request::path_names(head).ok();
-    let grant = authorize(&app.token_keys, token, now_ms, &head.uri, names)?;
+    let (grant, viewed) = authorize(&app.token_keys, token, now_ms, &head.uri, names)?;
+    if let Some((board, view)) = viewed {
+        let kvs = app.node.kvs().ok_or_else(ApiError::starting)?.database(grant.database);
+        Box::pin(require_membership(&kvs, &grant, &board, &view)).await?;
+    }
     head.extensions.insert(grant);
     Ok(())
 }
@@ -140,13 +145,14 @@ pub(super) fn find(keys: &TokenKeys, head: &Parts) -> Option<String> {
     })
 }
 
+/// Returns what the token allows, and the board that the request reads through its member view, if any.
 fn authorize(
     keys: &TokenKeys,
     token: &str,
     now_ms: u64,
     uri: &Uri,
     names: Option<RawPathParams>,
-) -> Result<Grant, ApiError> {
+) -> Result<(Grant, Option<(String, BoardView)>), ApiError> {
     let grant = keys.verify(token, now_ms);
     let grant = grant.map_err(|problem| refusal(StatusCode::UNAUTHORIZED, problem.to_string()))?;
     if request::database(uri)? != grant.database {
@@ -157,12 +163,30 @@ fn authorize(
     if !CHECKED_BY_HANDLER.contains(&uri.path()) {
         // No token covers the empty name.
         let mut names = names.iter().flatten().map(|(_, name)| name);
-        let name = names.next().unwrap_or_default().as_bytes();
-        if !board_view(uri, names.next()).is_some_and(|view| grant.shows(name, &view)) {
-            require(&grant, name)?;
+        let name = names.next().unwrap_or_default();
+        match board_view(uri, names.next()).filter(|view| grant.shows(name.as_bytes(), view)) {
+            Some(view) => return Ok((grant, Some((name.to_owned(), view)))),
+            None => require(&grant, name.as_bytes())?,
         }
     }
-    Ok(grant)
+    Ok((grant, None))
+}
+
+/// Refuses a view that the token allows only on the boards that have its member.
+pub(super) async fn require_membership(
+    kvs: &Kvs,
+    grant: &Grant,
+    board: &str,
+    view: &BoardView,
+) -> Result<(), ApiError> {
+    let Some(member) = grant.required_member(board.as_bytes(), view) else { return Ok(()) };
+    if Walk::new(kvs.entities(), board.as_bytes(), member).is_member().await? {
+        return Ok(());
+    }
+    let problem = format!(
+        "the token's member is not in {board:?}, and the token doesn't name that board in full"
+    );
+    Err(refusal(StatusCode::FORBIDDEN, problem))
 }
 
 /// Returns the part of a board that a request reads, if a member's view can include it.

@@ -1,7 +1,7 @@
 //! Read tokens: JSON Web Tokens, signed with HS256, that allow reads of some names until they expire.
 
 use std::path::Path;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
@@ -17,8 +17,6 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::{Failure, Result};
 use crate::parse::secret;
-
-const TARGET: &str = "kvs::frontend::token";
 
 /// The shortest key that RFC 7518 allows for HS256.
 const KEY_BYTES_MIN: usize = 32;
@@ -42,7 +40,7 @@ struct Claims {
     member_view: Option<MemberView>,
 }
 
-/// The claim that allows one member's view of boards outside the token's prefixes.
+/// The claim that limits a token to one member's view of some boards.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MemberView {
@@ -55,18 +53,6 @@ pub struct MemberView {
     /// How many of the best entries it may read.
     #[serde(default)]
     pub top: u32,
-}
-
-impl MemberView {
-    /// Returns a warning if the token's `prefixes` grant full access to boards that this view is meant to limit.
-    pub fn warning(&self, prefixes: &[String]) -> Option<String> {
-        let board = self.boards.iter().find(|board| {
-            prefixes.iter().any(|prefix| covers(prefix.as_bytes(), board.as_bytes()))
-        })?;
-        Some(format!(
-            "a token's prefixes cover {board:?}, so it can read all entries of those boards despite its member view"
-        ))
-    }
 }
 
 /// The maximum number of neighbours on each side in a [`MemberView`].
@@ -182,11 +168,6 @@ impl TokenKeys {
     /// Checks a token at the Unix time `now_ms`, and returns what it allows.
     pub fn verify(&self, token: &str, now_ms: u64) -> Result<Grant, TokenError> {
         let (Claims { prefixes, db, exp, member_view }, key_id) = self.claims(token)?;
-        // Any JWT library can issue tokens, so only a node sees them all.
-        static WARNED: Once = Once::new();
-        if let Some(warning) = member_view.as_ref().and_then(|view| view.warning(&prefixes)) {
-            WARNED.call_once(|| tracing::warn!(target: TARGET, "{warning}"));
-        }
         // The cast saturates.
         let expires_ms = (exp.as_f64().unwrap_or_default() * 1_000.0) as u64;
         match expires_ms.saturating_sub(now_ms) {
@@ -245,9 +226,21 @@ pub struct Grant {
 }
 
 impl Grant {
-    /// Returns whether one of the token's prefixes covers `name`.
+    /// Returns whether the token may read all of `name`. The longest prefix that covers the name decides, and the member view
+    /// wins a tie.
     pub fn covers(&self, name: &[u8]) -> bool {
-        self.prefixes.iter().any(|prefix| covers(prefix.as_bytes(), name))
+        let longest = |prefixes: &[String]| {
+            prefixes.iter().filter(|it| covers(it.as_bytes(), name)).map(String::len).max()
+        };
+        longest(&self.prefixes) > self.member_view.as_ref().and_then(|view| longest(&view.boards))
+    }
+
+    /// Returns the member that the board `name` must have before the token [shows](Self::shows) `view`. A prefix of boards may
+    /// include other players' private leagues, so only a board that the token names in full is exempt.
+    pub fn required_member(&self, name: &[u8], view: &BoardView) -> Option<&str> {
+        let MemberView { member, boards, .. } = self.member_view.as_deref()?;
+        let is_named = self.covers(name) || boards.iter().any(|board| board.as_bytes() == name);
+        (matches!(view, BoardView::Top(_)) && !is_named).then_some(member)
     }
 
     /// Returns whether the token's member view includes this part of the board `name`.
@@ -348,6 +341,17 @@ mod tests {
             let covers = |name: &&str| covers(prefix.as_bytes(), name.as_bytes());
             assert!(covered.iter().all(covers) && !not_covered.iter().any(covers), "{prefix}");
         }
+    }
+
+    #[test]
+    fn only_a_longer_prefix_overrides_a_member_view() {
+        let keys = TokenKeys::parse(OLD).unwrap();
+        let claims = r#"{"prefixes":["ff","xp","xp/public"],"exp":9,
+            "member_view":{"member":"ann","boards":["ff/league/","xp"]}}"#;
+        let grant = keys.verify(&token("HS256", claims, OLD), 0).unwrap();
+        let names = ["ff/news", "ff/league/1", "xp", "xp/closings", "xp/public", "other"];
+        let covered = names.map(|name| grant.covers(name.as_bytes()));
+        assert_eq!(covered, [true, false, false, false, true, false]);
     }
 
     #[test]

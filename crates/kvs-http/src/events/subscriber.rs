@@ -14,7 +14,7 @@ use super::query::Query;
 use super::sse::{Message, Messages};
 use super::unavailable;
 use crate::response::ApiResult;
-use crate::tokens::Scope;
+use crate::tokens::{Scope, require_membership};
 
 /// The id of all events in a stream without feeds. It has no meaning, but makes a browser send `Last-Event-ID` when it reconnects.
 const BOARDS_ID: &str = "top";
@@ -47,6 +47,11 @@ impl Subscriber {
         resumption: Resumption,
     ) -> ApiResult<Messages> {
         let Self { hub, boards, kvs, scope } = self;
+        if let Some(grant) = &scope.grant {
+            for (source, view) in &views {
+                require_membership(&kvs, grant, &source.board, view).await?;
+            }
+        }
         let views = views.into_iter().map(|(source, view)| boards.open(&kvs, source, view));
         let views = try_join_all(views).await?;
         let views = stream::select_all(views.into_iter().map(StreamExt::boxed));

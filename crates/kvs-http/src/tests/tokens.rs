@@ -134,3 +134,28 @@ async fn a_member_view_shows_only_that_members_part_of_a_board() {
     expect(&at, ("put", "/v1/boards/xp/members/ann/tier", &bearer, r#"{"tier":2}"#), 403, "").await;
     expect(&at, ("post", "/v1/boards/xp/erase", &bearer, r#"{"member":"ann"}"#), 403, "").await;
 }
+
+#[tokio::test]
+async fn a_member_view_shows_the_top_of_only_its_members_leagues() {
+    let kvs = Kvs::memory();
+    for (name, member) in [("ff/own", "ann"), ("ff/foreign", "bob"), ("ff/overall", "bob")] {
+        let board = kvs.board::<String, i64>(name, &kvs::board::Rules::default()).await.unwrap();
+        board.add(member, 1).await.unwrap();
+    }
+    let at = serve(app(&kvs), Some("secret"));
+    let boards = vec!["ff/".to_owned(), "ff/overall".to_owned()];
+    let view = Some(MemberView { member: "ann".to_owned(), boards, friends: Vec::new(), top: 3 });
+    let keys = TokenKeys::parse(KEY).unwrap();
+    let token = keys.issue_with(Database::ZERO, vec!["ff".to_owned()], view, LATER_S).unwrap();
+    let bearer = format!("Authorization: Bearer {token}\r\n");
+    for (board, status) in [("own", 200), ("overall", 200), ("foreign", 403), ("missing", 403)] {
+        for path in [
+            format!("/v1/boards/ff%2F{board}/top?limit=3"),
+            format!("/v1/boards/ff%2F{board}/len"),
+            format!("/v1/events?board=ff%2F{board}&top=3"),
+        ] {
+            expect(&at, ("head", &path, &bearer, ""), status, "").await;
+        }
+    }
+    expect(&at, ("head", "/v1/boards/ff%2Fown/members", &bearer, ""), 403, "").await;
+}

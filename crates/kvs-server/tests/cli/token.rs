@@ -50,11 +50,3 @@ fn a_token_can_be_limited_to_the_view_of_a_member() {
     store.kvs("token --key-file key --member ann").failed(2, "--board");
     store.kvs("token --key-file key --prefix a --top 3").failed(2, "--member");
 }
-
-#[test]
-fn a_prefix_that_overrides_a_member_view_gets_a_warning() {
-    let store = Store::new();
-    store.write("key", "k".repeat(32));
-    store.kvs("token --key-file key --member ann --board xp/1 --prefix xp").noted("all entries");
-    store.kvs("token --key-file key --member ann --board xp --prefix xp/public").done();
-}

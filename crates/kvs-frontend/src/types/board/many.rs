@@ -197,6 +197,12 @@ impl<'a> Walk<'a> {
         Ok(Memberships { boards: self.run(false, |_| true).await?, denied: Vec::new() })
     }
 
+    /// Returns whether the member is in the one board whose whole name is the prefix.
+    #[boxed]
+    pub async fn is_member(self) -> Result<bool, BoardError> {
+        Ok(!self.in_typed(self.prefix.to_vec(), false).await?.is_empty())
+    }
+
     /// Erases the member wherever the user may write.
     #[boxed]
     pub async fn erase_all(self) -> Result<Memberships, BoardError> {

@@ -84,7 +84,8 @@ pub(crate) struct Rights {
     /// Allow everything, including FLUSHALL, ring changes, backups and changes to users
     #[arg(long, conflicts_with_all = ["prefixes", "home", "databases"])]
     pub(crate) admin: bool,
-    /// Allow only keys and channels with this prefix; repeatable. An empty prefix allows all
+    /// Allow only keys and channels under this prefix; repeatable. player/1 covers player/1/bag, but not player/10. A prefix
+    /// that ends in / or : covers all names that start with it, and an empty one all names
     #[arg(long = "prefix", value_name = "TEXT")]
     pub(crate) prefixes: Vec<String>,
     /// Serve this database to the user as database 0. The user can access no others, unless --databases lists them

@@ -6,7 +6,6 @@ use kvs::Database;
 use kvs::env::{Clock, SystemClock};
 use kvs_frontend::access::token::{MemberView, TokenKeys};
 use kvs_frontend::error::{Failure, Result};
-use kvs_frontend::message::note;
 use kvs_terminal::Output;
 use serde_json::json;
 
@@ -21,9 +20,6 @@ pub(crate) fn run(
     let now = Duration::from_millis(SystemClock::default().now_ms());
     let expires_s = (now + ttl.0).as_millis().div_ceil(1_000) as u64;
     let view = member.map(|member| MemberView { member, boards, friends, top: top.unwrap_or(0) });
-    if let Some(warning) = view.as_ref().and_then(|view| view.warning(&prefixes)) {
-        note(&format!("warning: {warning}"), out.is_json());
-    }
     let token =
         TokenKeys::read(&key_file, "--key-file")?.issue_with(database, prefixes, view, expires_s);
     let token =

@@ -141,7 +141,7 @@ fn rules_of(rights: Rights) -> Vec<String> {
     if !rights.prefixes.is_empty() {
         rules.extend(words("resetkeys resetchannels"));
     }
-    for pattern in rights.prefixes.iter().map(|prefix| pattern_of(prefix)) {
+    for pattern in rights.prefixes.iter().flat_map(|prefix| patterns_of(prefix)) {
         rules.extend([format!("~{pattern}"), format!("&{pattern}")]);
     }
     if let Some(home) = rights.home {
@@ -157,11 +157,16 @@ fn rules_of(rights: Rights) -> Vec<String> {
     rules
 }
 
-/// Returns the glob pattern of all names that start with `prefix`.
-fn pattern_of(prefix: &str) -> String {
+/// Returns the glob patterns of the names under `prefix`. As in a token, `player/1` covers `player/1/bag`, but not `player/10`.
+fn patterns_of(prefix: &str) -> Vec<String> {
     let escaped =
         prefix.chars().flat_map(|it| "*?[\\".contains(it).then_some('\\').into_iter().chain([it]));
-    escaped.chain(['*']).collect()
+    let escaped = String::from_iter(escaped);
+    if prefix.is_empty() || prefix.ends_with(['/', ':']) {
+        vec![format!("{escaped}*")]
+    } else {
+        vec![format!("{escaped}/*"), escaped]
+    }
 }
 
 /// A new password.
@@ -265,4 +270,18 @@ fn print<'a>(users: impl IntoIterator<Item = &'a Listed>, out: &mut Output) -> R
     }
     let header = ["user", "state", "passwords", "rules"];
     out.columns(Some(header), [Left, Left, Right, Left], users.into_iter().map(Listed::row))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefixes_match_whole_segments() {
+        for (prefix, expected) in
+            [("player/1", "player/1/* player/1"), ("shop:", "shop:*"), ("a*/", r"a\*/*"), ("", "*")]
+        {
+            assert_eq!(patterns_of(prefix).join(" "), expected);
+        }
+    }
 }
