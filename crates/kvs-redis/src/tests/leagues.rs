@@ -134,6 +134,7 @@ async fn a_retry_on_many_boards_applies_only_what_is_missing() {
         { "board": "xp", "periods": ["season:2", "season:1", "all"] },
         { "board": "xp/2", "periods": ["all"] },
         { "board": "xp/plain", "periods": ["all"] },
+        { "board": "xp/zset", "periods": ["all"] },
     ]);
     assert_eq!(refused_boards(&mut redis, goal, "PARTIAL").await, json!(["xp/2"]));
     let closed = "BOARD.SUBMITMANY ADD PERIOD season:1 ENTRIES xp ann 1";
@@ -151,7 +152,7 @@ async fn a_retry_on_many_boards_applies_only_what_is_missing() {
         ("BOARD.ERASEALL xp ann", json!({ "/boards": boards, "/denied": [] })),
         ("BOARD.ERASEALL xp ann", json!({ "/boards": [] })),
         ("BOARD.MEMBERSHIPS o ann", json!({ "/boards/0/board": "other" })),
-        ("ZCARD xp/zset", json!({ "": 1 })),
+        ("ZCARD xp/zset", json!({ "": 0 })),
     ];
     check(&mut redis, &cases).await;
 }

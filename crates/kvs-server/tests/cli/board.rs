@@ -363,9 +363,10 @@ g/2  all
 }
 
 #[test]
-fn an_erasure_warns_that_it_skips_zsets() {
+fn an_erasure_includes_zsets() {
     let (store, node) = Node::with_client();
     node.redis("ZADD g/scores 1 ann");
-    store.kvs("board erase-all g/ ann").noted("g/scores");
     store.kvs("board erase-all other/ ann").done();
+    store.kvs("board erase-all g/ ann").prints("g/scores  all\n");
+    assert!(node.redis("ZCARD g/scores").starts_with(":0"));
 }

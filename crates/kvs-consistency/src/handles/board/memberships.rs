@@ -1,10 +1,11 @@
-//! The walk that lists or erases a member in all boards and leaderboards under a prefix.
+//! The walk that lists or erases a member in all boards, leaderboards and Redis sorted sets under a prefix.
 
 use std::future::ready;
 
 use futures_util::{StreamExt, TryStreamExt};
-use kvs_core::codec::Raw;
+use kvs_collections::zset::ZSetCommand;
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
+use kvs_core::codec::{Bytes, Raw, Shapes};
 use kvs_core::entity::EntityName;
 use kvs_core::entity::header::LOADING;
 use kvs_core::entity::operation::Operation;
@@ -14,21 +15,24 @@ use kvs_sort::LeaderboardCommand;
 use kvs_sort::board::{BoardCommand, BoardError, BoardRefusal, Found, Period, Score, TYPE};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value as Json;
 
 use super::{Boards, Result};
 use crate::protocol::batch::COMMANDS_MAX;
 use crate::registry::Command;
 
 /// The maximum number of names in a report.
-const NAMES_MAX: usize = 1_000_000;
+pub(super) const NAMES_MAX: usize = 1_000_000;
+/// The types that rank members.
+pub(super) const RANKINGS: [&str; 3] = [TYPE, LeaderboardCommand::TYPE, ZSetCommand::TYPE];
 
-/// A board or leaderboard that has a member, or had it until it was erased.
+/// A board, leaderboard or Redis sorted set that has a member, or had it until it was erased.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Membership {
     /// Its name.
     pub board: Vec<u8>,
-    /// The readable periods with the member's entries. A leaderboard has only all-time. Empty if a league knows only the member's tier.
+    /// The readable periods with the member's entries. The other types have only all-time. Empty if a league knows only the member's tier.
     pub periods: Vec<Period>,
 }
 
@@ -55,18 +59,20 @@ where
     M: Serialize + DeserializeOwned + Send + Sync + 'static,
     S: Score,
 {
-    /// Lists the boards and leaderboards under `prefix` that have the member. The cost grows with the number of keys there.
+    /// Lists the boards, leaderboards and Redis sorted sets under `prefix` that have the member. The cost grows with the number of keys there.
     pub async fn memberships<Q: KeyOf<M> + Sync + ?Sized>(
         &self,
         prefix: impl AsRef<[u8]>,
         member: &Q,
     ) -> Result<Memberships> {
         let names = self.executor.names_unless_moved(prefix.as_ref().to_vec()).await?;
-        let (report, result) = self.walk(names, OrderedBytes::new(member)?, false).await;
+        let (member, text) = Self::encode_member(member)?;
+        let (report, result) = self.walk(names, member, &text, false).await;
         result.map(|()| report)
     }
 
-    /// [Erases](super::Board::erase) the member from all boards and leaderboards under `prefix`, and reports what it removed.
+    /// [Erases](super::Board::erase) the member from all boards, leaderboards and Redis sorted sets under `prefix`, and reports
+    /// what it removed. It also removes the member from the winners in those boards' [closings](super::Board::closings).
     ///
     /// # Errors
     /// Some boards may still have the member after an error. Repeat the call.
@@ -75,32 +81,61 @@ where
         prefix: impl AsRef<[u8]>,
         member: &Q,
     ) -> Result<Memberships> {
-        let names = self.executor.names_unless_moved(prefix.as_ref().to_vec()).await?;
-        let (report, result) = self.walk(names, OrderedBytes::new(member)?, true).await;
-        result.map_err(|error| report.interrupted_by(error)).map(|()| report)
+        let (prefix, (member, text)) = (prefix.as_ref().to_vec(), Self::encode_member(member)?);
+        let names = self.executor.names_unless_moved(prefix.clone()).await?;
+        let (report, result) = self.walk(names, member, &text, true).await;
+        result.map_err(|error| report.interrupted_by(error))?;
+        self.finish_erasure(self.executor.names(&prefix), &prefix, &text, &|_| true).await?;
+        Ok(report)
     }
 
-    /// Looks for the member in those of `names` that are boards or leaderboards. A board that always fails doesn't stop the walk.
+    /// Removes the member `text` from the winners of the boards under `prefix`, after a [walk](Self::walk) over the same `names`.
+    /// Returns the feeds that `may_write` has refused.
+    #[doc(hidden)]
+    pub async fn finish_erasure(
+        &self,
+        names: BoxStream<'_, EntityName>,
+        prefix: &[u8],
+        text: &str,
+        may_write: &(dyn Fn(&[u8]) -> bool + Sync),
+    ) -> Result<Vec<Vec<u8>>> {
+        let prefix = String::from_utf8_lossy(prefix);
+        let is_erased = |board: &str, member: &str| member == text && board.starts_with(&*prefix);
+        let erased = Box::pin(self.erase_winners(names, &is_erased, may_write)).await;
+        erased.map_err(BoardError::partly_done)
+    }
+
+    /// Returns the member as boards store it, and as text.
+    fn encode_member<Q: KeyOf<M> + ?Sized>(member: &Q) -> Result<(OrderedBytes, String)> {
+        let member = OrderedBytes::new(member)?;
+        let text = member_text(Shapes::of_member::<M>().as_ref(), &member);
+        Ok((member, text))
+    }
+
+    /// Looks for the member in those of `names` that rank members. A Redis sorted set has it as `text`. A board that always fails
+    /// doesn't stop the walk.
     #[doc(hidden)]
     pub async fn walk(
         &self,
         names: BoxStream<'_, EntityName>,
         member: OrderedBytes,
+        text: &str,
         erases: bool,
     ) -> (Memberships, Result<()>) {
+        let members = vec![Bytes(text.into())];
         let commands = match erases {
             true => (
                 BoardCommand::Erase { member: member.clone() },
                 LeaderboardCommand::Erase { member },
+                ZSetCommand::Remove { members },
             ),
             false => (
                 BoardCommand::Find { member: member.clone() },
                 LeaderboardCommand::Score { member },
+                ZSetCommand::Scores { members },
             ),
         };
-        let ranked = names
-            .try_filter(|it| ready([TYPE, LeaderboardCommand::TYPE].contains(&&*it.kind)))
-            .boxed();
+        let ranked = names.try_filter(|it| ready(RANKINGS.contains(&&*it.kind))).boxed();
         let (mut pages, mut report) = (ranked.try_chunks(COMMANDS_MAX), Memberships::default());
         let mut result = Ok(());
         while let Some(page) = pages.next().await {
@@ -128,23 +163,23 @@ where
     async fn visit(
         &self,
         names: Vec<EntityName>,
-        (on_board, on_leaderboard): &(BoardCommand, LeaderboardCommand),
+        (on_board, on_leaderboard, on_zset): &(BoardCommand, LeaderboardCommand, ZSetCommand),
         report: &mut Memberships,
     ) -> Result<()> {
         let prepare = |EntityName { name, kind }: &EntityName| {
-            let command = if kind == TYPE {
-                Command::Board(on_board.clone())
-            } else {
-                Command::Leaderboard(on_leaderboard.clone())
-            };
-            self.board(name.clone()).entity.without_command().prepare(command)
+            let entity = self.board(name.clone()).entity.without_command();
+            match kind.as_str() {
+                TYPE => entity.prepare(Command::Board(on_board.clone())),
+                ZSetCommand::TYPE => entity.unchecked().prepare(Command::ZSet(on_zset.clone())),
+                _ => entity.prepare(Command::Leaderboard(on_leaderboard.clone())),
+            }
         };
         let commands = names.iter().map(prepare).collect::<kvs_core::Result<_>>()?;
         let (replies, mut errors): (Vec<_>, _) = (self.run(commands).collect().await, Vec::new());
         for (EntityName { name, kind }, reply) in names.into_iter().zip(replies) {
             let board = self.board(name.clone());
             match reply
-                .and_then(|Raw(reply)| Ok(decode(&kind, &reply)?))
+                .and_then(|Raw(reply)| Ok(decode(&kind, on_zset, &reply)?))
                 .map_err(|failure| board.error(failure))
             {
                 Ok(found @ Found { has_tier, .. }) => {
@@ -167,10 +202,28 @@ where
     }
 }
 
-fn decode(kind: &str, reply: &[u8]) -> kvs_core::Result<Found> {
-    if kind == TYPE {
-        return Found::from_bytes(reply);
-    }
-    let score = Option::<f64>::from_bytes(reply)?;
-    Ok(Found { periods: Vec::from_iter(score.map(|_| Period::ALL_TIME)), ..Found::default() })
+fn decode(kind: &str, on_zset: &ZSetCommand, reply: &[u8]) -> kvs_core::Result<Found> {
+    let is_found = match (kind, on_zset) {
+        (TYPE, _) => return Found::from_bytes(reply),
+        (ZSetCommand::TYPE, ZSetCommand::Remove { .. }) => u64::from_bytes(reply)? > 0,
+        (ZSetCommand::TYPE, _) => {
+            Vec::<Option<f64>>::from_bytes(reply)?.iter().any(Option::is_some)
+        }
+        _ => Option::<f64>::from_bytes(reply)?.is_some(),
+    };
+    Ok(Found { periods: Vec::from_iter(is_found.then_some(Period::ALL_TIME)), ..Found::default() })
+}
+
+/// Returns a member as the front ends write it: a string as it is, and anything else as JSON.
+pub(super) fn text_of(member: &Json) -> String {
+    member.as_str().map_or_else(|| member.to_string(), str::to_owned)
+}
+
+/// Like [`text_of`], for a stored member. As in a closing, a member of an unknown type is the list of its bytes.
+pub(super) fn member_text(shapes: Option<&Shapes>, member: &OrderedBytes) -> String {
+    let json = match shapes {
+        Some(shapes) => shapes.member_to_json(member),
+        None => member.decode().map(Json::String),
+    };
+    text_of(&json.unwrap_or_else(|_| member.0.clone().into()))
 }

@@ -7,6 +7,7 @@ mod many;
 mod memberships;
 mod read;
 mod submit;
+mod winners;
 
 use std::marker::PhantomData;
 use std::sync::Arc;

@@ -151,3 +151,42 @@ async fn closing_a_season_waits_for_only_the_first_parts() {
     f.walk().await;
     assert!(entries(&f).await.iter().map(|it| it.part).eq(1..=21));
 }
+
+#[tokio::test]
+async fn an_erasure_under_a_prefix_removes_the_member_from_the_winners() {
+    let f = Fixture::new();
+    for (name, feed) in [("g/1", "shared"), ("g/gone", "g/log"), ("other", "shared")] {
+        let board = f.kvs.board::<u64, i64>(name, &seasons(3).closings(feed)).await.unwrap();
+        for (member, score) in [(7, 2), (8, 1)] {
+            board.add(&member, score).await.unwrap();
+        }
+        board.close_season().await.unwrap();
+    }
+    let gone = Command::Key(kvs_consistency::KeyCommand::Delete);
+    f.kvs.run(&b"g/gone".as_slice().into(), gone, &CallOptions::default()).await.unwrap();
+    f.kvs.feed::<u8>("g/chat").add(&7).await.unwrap();
+
+    f.kvs.boards::<u64, i64>().erase_all("g/", &7).await.unwrap();
+    let mut left = Vec::new();
+    for feed in ["g/log", "shared"] {
+        for entry in f.kvs.feed::<Json<ClosingWithWinners>>(feed).page(None, 9).await.unwrap() {
+            let ClosingWithWinners { closing, winners, .. } = entry.value.0;
+            left.extend(
+                winners.iter().map(|it| format!("{} {} {}", closing.board, it.rank, it.member)),
+            );
+        }
+    }
+    assert_eq!(left, ["g/gone 2 8", "other 1 7", "other 2 8", "g/1 2 8"]);
+}
+
+#[tokio::test]
+async fn an_erasure_reaches_the_winners_of_a_closing_that_is_under_way() {
+    let f = Fixture::new();
+    let board = f.declare(seasons(120).periods([Cycle::Daily])).await;
+    fill(&board, 120).await;
+    f.set_clock(FRIDAY + DAY);
+    deliver_one(&f).await;
+    f.kvs.boards::<String, i64>().erase_all("b", "0").await.unwrap();
+    let winners = ranks(&entries(&f).await);
+    assert!(winners.len() == 119 && winners.iter().all(|(_, member)| *member != 0));
+}

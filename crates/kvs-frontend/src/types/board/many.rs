@@ -206,16 +206,34 @@ impl<'a> Walk<'a> {
     /// Erases the member wherever the user may write.
     #[boxed]
     pub async fn erase_all(self) -> Result<Memberships, BoardError> {
+        let may_write = |name: &[u8]| self.may_write(name);
+        let mut denied = Vec::new();
+        if self.is_restricted() {
+            let found = self.run(false, |name| !may_write(name)).await?;
+            denied.extend(found.into_iter().map(|it| it.board));
+        }
+        let boards = self.run(true, may_write).await?;
+        let (handle, names) = (handle(self.entities), self.names());
+        let feeds = handle.finish_erasure(names, self.prefix, self.member, &may_write).await?;
+        denied.extend(feeds.into_iter().map(Content::Bytes));
+        Ok(Memberships { boards, denied })
+    }
+
+    fn is_restricted(&self) -> bool {
+        #[cfg(feature = "server")]
+        if self.user.is_some() {
+            return true;
+        }
+        false
+    }
+
+    #[cfg_attr(not(feature = "server"), expect(unused_variables, reason = "there are no users"))]
+    fn may_write(&self, name: &[u8]) -> bool {
         #[cfg(feature = "server")]
         if let Some(user) = self.user {
-            let may_write = |name: &[u8]| {
-                access::check_key(user, Right::Write, self.entities.selected(), name).is_ok()
-            };
-            let denied = self.run(false, |name| !may_write(name)).await?;
-            let denied = denied.into_iter().map(|it| it.board).collect();
-            return Ok(Memberships { boards: self.run(true, may_write).await?, denied });
+            return access::check_key(user, Right::Write, self.entities.selected(), name).is_ok();
         }
-        Ok(Memberships { boards: self.run(true, |_| true).await?, denied: Vec::new() })
+        true
     }
 
     fn names(&self) -> BoxStream<'static, EntityName> {
@@ -236,8 +254,9 @@ impl<'a> Walk<'a> {
         // The listing of a database that has moved may still have files, but no board.
         kvs::internal::check_listing(entities, prefix, true).await?;
         let names = self.names().try_filter(|it| std::future::ready(selects(&it.name))).boxed();
-        let (mut report, mut result) =
-            handle(&entities.as_text()).walk(names, OrderedBytes::new(member)?, erases).await;
+        let (mut report, mut result) = handle(&entities.as_text())
+            .walk(names, OrderedBytes::new(member)?, member, erases)
+            .await;
         let mut typed = stream::iter(std::mem::take(&mut report.skipped))
             .map(|name| self.in_typed(name, erases))
             .buffered(CONCURRENCY);
@@ -271,8 +290,9 @@ impl<'a> Walk<'a> {
             .type_of(&*name)
             .await?
             .map(|kind| Ok::<_, DbaError>(EntityName { name, kind }));
-        let (report, result) =
-            handle(codec.entities()).walk(stream::iter(name).boxed(), member, erases).await;
+        let (report, result) = handle(codec.entities())
+            .walk(stream::iter(name).boxed(), member, self.member, erases)
+            .await;
         result.map(|()| report.boards)
     }
 }

@@ -297,7 +297,7 @@ pub(crate) enum ManyCommand {
     },
     /// List the boards and leaderboards under PREFIX in which MEMBER has an entry
     Memberships(WalkArgs),
-    /// Erase MEMBER from all boards and leaderboards under PREFIX, and print what was removed
+    /// Erase MEMBER from all boards, leaderboards, zsets and closings under PREFIX, and print what was removed
     EraseAll(WalkArgs),
 }
 

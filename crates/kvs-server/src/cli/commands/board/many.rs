@@ -2,10 +2,8 @@
 
 use std::path::Path;
 
-use futures_util::TryStreamExt;
-use kvs::{BoardError, CallOptions, Kvs, Outcome, ZSet};
+use kvs::{BoardError, CallOptions, Outcome};
 use kvs_frontend::error::{Failure, Result};
-use kvs_frontend::message::note;
 use kvs_frontend::types::board::Update;
 use kvs_frontend::types::board::many::{self, Walk};
 use kvs_frontend::types::board::parse::BoardSubmission;
@@ -87,9 +85,6 @@ async fn walk(
     let kvs = target.open().await?;
     let walk = Walk::new(kvs.entities(), prefix.as_bytes(), &member);
     let boards = if erases { walk.erase_all().await? } else { walk.memberships().await? }.boards;
-    if erases {
-        warn_of_zsets(&kvs, &prefix, out.is_json()).await;
-    }
     if out.is_json() {
         return boards.iter().try_for_each(|board| out.json(board));
     }
@@ -98,19 +93,4 @@ async fn walk(
         [Left; 2],
         boards.into_iter().map(|it| [it.board.to_string(), joined(it.periods)]),
     )
-}
-
-/// Warns if there is a Redis sorted set under `prefix`. The erasure has succeeded, so a failed listing is ignored.
-async fn warn_of_zsets(kvs: &Kvs, prefix: &str, is_json: bool) {
-    let mut names = kvs.names(prefix);
-    while let Ok(Some(found)) = names.try_next().await {
-        if found.kind == ZSet::<Vec<u8>>::TYPE {
-            let name = String::from_utf8_lossy(&found.name);
-            let warning = format!(
-                "warning: Redis sorted sets such as {name:?} were skipped; use ZREM for those"
-            );
-            note(&warning, is_json);
-            break;
-        }
-    }
 }
