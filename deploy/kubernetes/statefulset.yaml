@@ -33,7 +33,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       # The preStop hook's wait, 20 s for its last steps, and 60 s for the node to drain, ship its last writes and shut down.
-      terminationGracePeriodSeconds: 200
+      terminationGracePeriodSeconds: 31536080
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -126,7 +126,7 @@ spec:
                     # Keeps serving until the service has stopped sending new clients. This comes last, so that pods that are deleted together
                     # all ask before the first one stops.
                     trap 'sleep 5' EXIT
-                    deadline=$(($(date +%s) + 120))
+                    deadline=$(($(date +%s) + 31536000))
                     # A node that gives no status is not waited for.
                     while ask --connect=127.0.0.1:6380 --password-file=/etc/kvs/password && [ -n "$reasons" ]; do
                       case $reasons in

@@ -69,6 +69,7 @@ def check_templates() -> None:
     assert "'--backup-continuous', '--standby-delay=1h', '--standby-of=s3://a'" in standby
     encrypted = str(render({"backup": {"to": "s3://b", "keySecret": "key"}}))
     assert "{'name': 'KVS_BACKUP_KEY_FILE', 'value': '/backup-key/backup.key'}" in encrypted
+    assert render({})["StatefulSet"]["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] > 365 * 86_400
     assert "Role" not in render({"restartJob": {"image": ""}})
     assert "Role" not in render({"replicas": 1, "quorum": "1,1,1"})
 
@@ -215,6 +216,19 @@ def check_users() -> None:
     run_job(render(VALUES | {"users": {"game": {"access": "read"}, "ops": {"access": "admin"}}}))
     assert may("ops", "ACL", "LIST") and may("ops", "SET", "other", "x")
     assert client("game").get("other") == b"x" and not may("game", "SET", f"{PREFIX}1", "x")
+
+    def enabled() -> list[str]:
+        return [words[1] for words in map(str.split, client().acl_list()) if words[2] == "on"]
+
+    # Dropped users are disabled, but not those that the chart has never listed.
+    client().acl_setuser("own", enabled=True)
+    run_job(render(VALUES | {"users": {}, "metrics": {"podMonitor": False}}))
+    assert enabled() == ["default", "own"]
+    run_job(render(VALUES))
+    assert enabled() == ["default", "game", "own", "prometheus"]
+    client().acl_setuser("game", enabled=False)
+    run_job(render(VALUES))
+    assert "game" not in enabled()
 
 
 def check_metrics(objects: Object) -> None:

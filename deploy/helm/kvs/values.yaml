@@ -15,7 +15,8 @@ quorum: 3,2,2
 
 safeToStop:
   # How long a stopping pod waits until `kvs ring status` shows `safe to stop  yes`. Then it stops anyway. 0 turns the wait off.
-  podSeconds: 120
+  # The default is a year, because Kubernetes needs a limit.
+  podSeconds: 31536000
 
 # A job that restarts all pods together if an upgrade changes the node protocol. It may list pods, and delete those of this release.
 restartJob:
@@ -60,6 +61,7 @@ tls:
     secret: ""
 
 # Users that a job creates or updates after each installation and upgrade. The fields are the flags of `kvs user add`.
+# The job disables a user that you drop from this list.
 users: {}
   # game:
   #   access: write          # none, read, write or admin

@@ -178,14 +178,27 @@ done
 {{/* The script of the users job. Takes `root` and `users`. */}}
 {{- define "kvs.applyUsers" -}}
 user() { kvs user --connect={{ include "kvs.host" .root }}:6380 "$@"; }
+listed() { printf '%s\n' "$before" | grep -F "{\"name\":\"$1\","; }
+# A disabled user named helm:NAME, which has no rights, records that the chart manages NAME.
 apply() {
-  if user show "$1" > /dev/null 2>&1; then verb=set; else verb=add; fi
-  user "$verb" "$@" --new-password-file="/users/$1"
+  listed "helm:$1" > /dev/null || user add "helm:$1" --rule=off > /dev/null
+  case $(listed "$1") in
+    '') user add "$@" --new-password-file="/users/$1" ;;
+    # Only a user that was dropped is enabled again, and not one that an admin has disabled.
+    *'"passwords":0,'*) user set "$@" --rule=on --new-password-file="/users/$1" ;;
+    *) user set "$@" --new-password-file="/users/$1" ;;
+  esac
 }
-until user list > /dev/null; do sleep 2; done
+until before=$(user list --json); do sleep 2; done
 {{- range $name, $user := .users }}
 apply {{ $name }}{{ include "kvs.rights" $user }}
 {{- end }}
+wanted=' {{ keys .users | sortAlpha | join " " }} '
+for name in $(printf '%s\n' "$before" | sed -n 's/^{"name":"helm:\([^"]*\)".*/\1/p'); do
+  case $wanted in *" $name "*) continue ;; esac
+  if listed "$name" > /dev/null; then user set "$name" --rule='off resetpass'; fi
+  user remove "helm:$name"
+done
 {{- end }}
 
 {{/* A user's flags, quoted for the shell. They state every right, because `kvs user set` keeps those that are left out. */}}
@@ -202,7 +215,7 @@ apply {{ $name }}{{ include "kvs.rights" $user }}
 {{- if .databases }}
   {{- $flags = append $flags (print "--databases=" (join "," .databases)) }}
 {{- else if not (hasKey . "home") }}
-  {{- $flags = append $flags "--rule=alldbs" }}
+  {{- $flags = append $flags "--rule=shareddbs" }}
 {{- end }}
 {{- range .rules }}
   {{- $flags = append $flags (print "--rule=" .) }}
