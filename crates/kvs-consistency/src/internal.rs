@@ -3,6 +3,8 @@
 pub use crate::bulk::{Build, Fence, Sorted, Sorter, load_remnant};
 pub use crate::executor::database::for_job;
 pub use crate::executor::split::{Home, KeyUse, Split, StepRunner, serve_steps};
+pub use crate::handles::board::erasure_log::{ERASURES, Erasure};
+pub use crate::handles::board::reerase::PendingErasures;
 pub use crate::keyspace::{
     StoredReplies, Undelivered, check_listing, checked_listing, deliver_left_behind, discard,
     remaining_names,

@@ -13,12 +13,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::Node;
 use crate::error::{Error, Result};
-use crate::internal::{USERS, flushing, states};
+use crate::internal::{ERASURES, USERS, flushing, states};
 use crate::kvs::Kvs;
 
 /// The servers' own entities, which a flush leaves alone.
-const SPARED: [&[u8]; 3] =
-    [USERS, crate::internal::BACKUP_STATE, crate::internal::RedisSettings::NAME];
+const SPARED: [&[u8]; 4] =
+    [USERS, ERASURES, crate::internal::BACKUP_STATE, crate::internal::RedisSettings::NAME];
 /// The number of concurrent bucket flushes, and of concurrent chunk deletions.
 const AT_ONCE: usize = 64;
 /// The number of chunks per deletion.

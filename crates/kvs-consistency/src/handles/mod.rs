@@ -1,6 +1,6 @@
 //! Typed handles, which encode an application's values into commands and decode the replies.
 
-mod board;
+pub(crate) mod board;
 mod directories;
 mod feed;
 mod hash;

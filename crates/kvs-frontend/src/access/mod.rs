@@ -1,9 +1,10 @@
 //! Who may connect, and what they may use. This module applies a [`User`]'s key patterns to the things that a store holds.
 //!
 //! - [`users`]: users and their rights. [`auth`]: the password files. [`glob`]: patterns of names.
-//! - [`token`]: read tokens. [`tls`]: encrypted client connections.
+//! - [`token`]: read tokens. [`tls`]: encrypted client connections. [`erasures`]: rights to the log of erasures.
 
 pub mod auth;
+pub mod erasures;
 pub mod glob;
 #[cfg(feature = "search")]
 mod indexes;

@@ -127,8 +127,11 @@ async fn every_route_on_keys_works_in_the_home_database() {
         }
     }
     let page = kvs.entities().all_databases().names_from(b"", Default::default(), 1_000).await;
-    let names = page.unwrap().names;
+    let mut names = page.unwrap().names;
+    names.retain(|found| found.name != kvs::internal::ERASURES);
     assert!(!names.is_empty() && names.iter().all(|found| Database::of(&found.name).number() == 3));
+    let erasures = kvs::internal::Erasure::all(kvs.entities()).await.unwrap();
+    assert!(erasures.iter().all(|erasure| erasure.database.number() == 3));
     assert_eq!(send(&at, "app", "get", "/v1/names?db=4", "").await.0, 403);
 }
 

@@ -4,7 +4,7 @@
 //! data, so it also needs the right to read.
 
 use kvs::entities::{Answer, Command, Entities as _, Names, Place};
-use kvs::internal::TimelineCommand;
+use kvs::internal::{ERASURES, TimelineCommand};
 use kvs::{CallOptions, Consistency, Database, Files};
 use kvs_frontend::access::users::{Denied, Right, User};
 use kvs_frontend::access::{self, check_key, idempotency_text, index_in, may_read};
@@ -38,6 +38,12 @@ pub(super) async fn authorize(
     name: &[u8],
     mut command: Command,
 ) -> Result<Command, ErrorReply> {
+    if name == ERASURES
+        && !access::sees_everything(&call.user)
+        && access::erasures::limit_command(&call.user, &mut command)?
+    {
+        return Ok(command);
+    }
     entity_rules::check(call, name, &command)?;
     check(call, name, &command).await?;
     match &mut command {
@@ -197,6 +203,10 @@ fn check_name(
 pub(super) fn redact(user: &User, name: &[u8], command: &Command, answer: Answer) -> Answer {
     if access::sees_everything(user) {
         return answer;
+    }
+    if name == ERASURES {
+        let limited = access::erasures::limit_reply(user, command, answer);
+        return limited.unwrap_or_else(|error| Answer::failed(&error.into()));
     }
     let is_visible = |timeline: &[u8], feed: &[u8]| may_read(user, Database::of(timeline), feed);
     command.redact_feeds(name, answer, &is_visible)

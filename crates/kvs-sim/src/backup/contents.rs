@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
 use kvs::Kvs;
+use kvs::internal::{ERASURES, Erasure};
 use kvs_core::entity::{EntityName, header};
 use kvs_core::{Batch, CallOptions, Database, Dba, Key, RecordPlace, Result, RowKind, Store};
 use kvs_feed::Feed;
@@ -54,6 +55,14 @@ impl Contents {
             // A restored feed gets a new epoch in its header.
             if kind == "feed" {
                 first.clear();
+            }
+            // A restore merges the log of erasures, which gives the same entries other rows.
+            if name == ERASURES {
+                let log = Erasure::all(&entities).await?;
+                rows = Vec::from_iter(
+                    log.iter().map(|it| (format!("{it:?}").into_bytes(), Vec::new())),
+                );
+                rows.sort();
             }
             all.insert(format!("{kind} {}", name.escape_ascii()), Stored { rows, expires_at_ms });
         }

@@ -8,17 +8,20 @@ use std::future::ready;
 use futures_util::TryStreamExt;
 use kvs_consistency::internal::StoredReplies;
 use kvs_core::entity::{EntityName, LocalEntities};
-use kvs_core::{BoxStream, CallOptions, Database, Dba, DbaError, Iterate, Key, RowKind, Store};
+use kvs_core::{
+    Batch, BoxStream, CallOptions, Database, Dba, DbaError, Iterate, Key, Row, RowKind, Scan, Store,
+};
 
 use super::selection::Selection;
 use crate::error::{Error, Result};
+use crate::internal::{ERASURES, USERS};
 use crate::kvs::Kvs;
 
 /// The number of concurrent deletions.
 const AT_ONCE: usize = 64;
 
 impl Kvs {
-    /// Deletes the selected keys of an embedded store. The users that it holds for a cluster stay.
+    /// Deletes the selected keys of an embedded store. Its log of erasures stays, and so do the users that it holds for a cluster.
     pub(super) async fn clear_embedded(
         &self,
         store: &Store,
@@ -33,12 +36,19 @@ impl Kvs {
             return self.delete_selected(prefix, selection, self.keys(prefix)).await;
         }
         let _loading = entities.loading().await;
-        let (rows, users_key) = (store.rows(RowKind::Entity), Key::new(crate::internal::USERS, []));
-        let users = rows.get(&users_key).await?;
+        let (rows, mut spared) = (store.rows(RowKind::Entity), Vec::new());
+        for name in [USERS, ERASURES] {
+            spared.push((name, rows.stream(name, Scan::all()).try_collect::<Vec<_>>().await?));
+        }
         rows.delete_prefix(b"").await?;
-        if let Some(users) = users {
-            // A full disk allows the deletion, so it must not refuse this.
-            store.admitted().rows(RowKind::Entity).put(&users_key, users).await?;
+        // A full disk allows the deletion, so it must not refuse these writes.
+        let rows = store.admitted().rows(RowKind::Entity);
+        for (name, spared) in spared {
+            // The header goes last, so that it never counts missing rows.
+            for part in spared.rchunks(1_024) {
+                let put = |batch: Batch, row: &Row| batch.put(&*row.clustering, &*row.value);
+                rows.write(name, part.iter().fold(Batch::new(), put)).await?;
+            }
         }
         for kind in [RowKind::Plain, RowKind::Chunk] {
             store.rows(kind).delete_prefix(b"").await?;
@@ -46,7 +56,7 @@ impl Kvs {
         Ok(())
     }
 
-    /// Deletes the selected keys of a cluster. Its users and scripts stay.
+    /// Deletes the selected keys of a cluster. Its users, scripts and log of erasures stay.
     #[cfg(any(feature = "cluster", feature = "client"))]
     pub(super) async fn clear_cluster(
         &self,

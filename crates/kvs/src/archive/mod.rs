@@ -19,6 +19,7 @@ mod cluster;
 mod counts;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod directories;
+mod erasures;
 #[cfg(feature = "search")]
 mod index_keys;
 mod live_rows;

@@ -29,6 +29,8 @@ pub(super) struct Plan {
     pub(super) databases: BTreeSet<Database>,
     /// The archive's encoded users, if it has any.
     pub(super) users: Option<Vec<u8>>,
+    /// The rows of the archive's log of erasures.
+    pub(super) erasures: Vec<StoredRow>,
     /// Whether the selected keys include the Redis settings.
     pub(super) has_redis_settings: bool,
     /// Whether any selected key is one that a move of database 0 takes along.
@@ -52,6 +54,7 @@ impl Plan {
             databases: BTreeSet::from_iter((!selection.is_partial()).then_some(Database::ZERO)),
             selection,
             users: None,
+            erasures: Vec::new(),
             has_redis_settings: false,
             has_movable_keys: false,
             keys: 0,
@@ -148,6 +151,7 @@ impl Visitor for Plan {
                     rows.push((clustering.to_vec(), value.to_vec()));
                 }
             }
+            RowKind::Entity if name == crate::internal::ERASURES => self.erasures.push(row.clone()),
             // The users are a register, which is just a header.
             RowKind::Entity if name == crate::internal::USERS && clustering.is_empty() => {
                 self.users = users::in_header(name, value).map(<[u8]>::to_vec);

@@ -4,7 +4,8 @@
 //! 2. The selected keys are closed (`lock.rs` in a cluster, and `restore_marker.rs` in an embedded store). A replacing restore
 //!    deletes them (`clear.rs`). Any other restore drops the search indexes whose keys get other data (`index_keys.rs`).
 //! 3. The selected rows are loaded (`remnants.rs`), and the search indexes that they outdate are emptied. Then the keys open.
-//! 4. The users are loaded or kept (`users.rs`). They come last, because they may lock out the client that is restoring.
+//! 4. Later erasures are repeated (`erasures.rs`), and the users are loaded or kept (`users.rs`). They come last,
+//!    because they may lock out the client that is restoring.
 //! 5. The emptied indexes are rebuilt. If that fails, the next search does it.
 
 use std::path::Path;
@@ -26,7 +27,7 @@ use super::remnants::{self, RemnantKeys};
 use super::replies::load_embedded;
 use super::selection::{ExistingData, Keys, RestoreOptions, Selection};
 use super::users::{LoadUsers, RestoredUsers};
-use super::{ArchiveError, Progress, orphans, restore_marker};
+use super::{ArchiveError, Progress, erasures, orphans, restore_marker};
 use crate::error::{Error, Result};
 use crate::kvs::{Kvs, Mode};
 
@@ -181,8 +182,10 @@ impl Kvs {
             Some(_) => (!archive.has_replies).then_some(REPLIES_MISSING),
         };
         let records_ms = archive.records_ms;
-        let passes = Passes { selected: plan.select(archive.pages(progress)), for_remnants };
+        let passes =
+            Passes { selected: plan.select(archive.clone().pages(progress)), for_remnants };
         let loaded = store.close_and_load(path, &plan, passes, existing).await?;
+        store.repeat_erasures(archive, &plan).await.map_err(erasures::unfinished)?;
         let mut report = RestoreReport {
             rows: loaded.rows,
             users: None,

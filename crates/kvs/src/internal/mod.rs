@@ -23,9 +23,9 @@ pub use kvs_collections::stream::{GroupCommand, StreamCommand};
 pub use kvs_collections::string::StringCommand;
 pub use kvs_collections::zset::ZSetCommand;
 pub use kvs_consistency::internal::{
-    Build, Fence, Home, KeyUse, ReplyCache, Sorted, Sorter, Split, StepRunner, StoredReplies,
-    Undelivered, check_listing, checked_listing, deliver_left_behind, discard, for_job, into_waves,
-    remaining_names, serve_steps, without_database_prefixes,
+    Build, ERASURES, Erasure, Fence, Home, KeyUse, ReplyCache, Sorted, Sorter, Split, StepRunner,
+    StoredReplies, Undelivered, check_listing, checked_listing, deliver_left_behind, discard,
+    for_job, into_waves, remaining_names, serve_steps, without_database_prefixes,
 };
 pub use kvs_consistency::{KeyCommand, MovePhase, RedisSettings, WholeCommand};
 pub use kvs_core::RowRef;

@@ -12,6 +12,7 @@ mod clocks;
 mod cluster;
 mod databases;
 mod entities;
+mod erasures;
 #[cfg(feature = "cluster")]
 mod files;
 #[cfg(feature = "search")]

@@ -8,6 +8,8 @@ use kvs_sort::board::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::erasure_log::Erasure;
+use super::memberships::member_text;
 use super::submit::encode;
 use super::{Board, Result};
 use crate::registry::Command;
@@ -81,10 +83,26 @@ where
 
     /// Removes a member, its data and its tier from all periods, closed ones too, and returns the readable ones that had it. Repeat the
     /// call after a failure. [`Boards::erase_all`](super::Boards::erase_all) covers many boards.
+    ///
+    /// Unless this runs in a transaction, the store remembers the erasure, and repeats it after restoring an older backup.
     pub async fn erase<Q: KeyOf<M> + Sync + ?Sized>(&self, member: &Q) -> Result<Vec<Period>> {
-        let step = BoardCommand::Erase { member: OrderedBytes::new(member)? };
+        let member = OrderedBytes::new(member)?;
+        let step = BoardCommand::Erase { member: member.clone() };
         let first = self.run(step.clone()).await?;
-        self.remaining_steps(&step, first).await
+        let periods = self.remaining_steps(&step, first).await?;
+        // A transaction can't reach the log, and may still be aborted.
+        if !self.executor.router().is_transaction() {
+            let recorded = Box::pin(self.record_erasure(&member)).await;
+            recorded.map_err(|error| BoardError::from(error).partly_done())?;
+        }
+        Ok(periods)
+    }
+
+    async fn record_erasure(&self, member: &OrderedBytes) -> kvs_core::Result<()> {
+        let (name, options) = (self.entity.name(), self.entity.options());
+        let text = member_text(self.executor.shapes(name, options).await?.as_ref(), member);
+        let erasure = Erasure::new(&self.executor, name, false, &text);
+        Erasure::record(&self.executor, &[erasure], options).await
     }
 
     /// Fails if the handle names a period, and `call` would change others too. It changes all open periods, and the closed ones

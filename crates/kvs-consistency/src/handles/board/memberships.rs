@@ -17,6 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
+use super::erasure_log::{ERASURES, Erasure};
 use super::{Boards, Result};
 use crate::protocol::batch::COMMANDS_MAX;
 use crate::registry::Command;
@@ -72,7 +73,8 @@ where
     }
 
     /// [Erases](super::Board::erase) the member from all boards, leaderboards and Redis sorted sets under `prefix`, and reports
-    /// what it removed. It also removes the member from the winners in those boards' [closings](super::Board::closings).
+    /// what it removed. It also removes the member from the winners in those boards' [closings](super::Board::closings). The store
+    /// remembers the erasure, and repeats it after restoring an older backup.
     ///
     /// # Errors
     /// Some boards may still have the member after an error. Repeat the call.
@@ -85,24 +87,29 @@ where
         let names = self.executor.names_unless_moved(prefix.clone()).await?;
         let (report, result) = self.walk(names, member, &text, true).await;
         result.map_err(|error| report.interrupted_by(error))?;
-        self.finish_erasure(self.executor.names(&prefix), &prefix, &text, &|_| true).await?;
+        let log = [Erasure::new(&self.executor, &prefix, true, &text)];
+        self.finish_erasure(self.executor.names(&prefix), &prefix, &text, &log, &|_| true).await?;
         Ok(report)
     }
 
     /// Removes the member `text` from the winners of the boards under `prefix`, after a [walk](Self::walk) over the same `names`.
-    /// Returns the feeds that `may_write` has refused.
+    /// Then adds `log` to the log of erasures. Returns the feeds that `may_write` has refused.
     #[doc(hidden)]
     pub async fn finish_erasure(
         &self,
         names: BoxStream<'_, EntityName>,
         prefix: &[u8],
         text: &str,
+        log: &[Erasure],
         may_write: &(dyn Fn(&[u8]) -> bool + Sync),
     ) -> Result<Vec<Vec<u8>>> {
         let prefix = String::from_utf8_lossy(prefix);
         let is_erased = |board: &str, member: &str| member == text && board.starts_with(&*prefix);
         let erased = Box::pin(self.erase_winners(names, &is_erased, may_write)).await;
-        erased.map_err(BoardError::partly_done)
+        let denied = erased.map_err(BoardError::partly_done)?;
+        let entity = self.board(ERASURES.to_vec()).entity;
+        let recorded = Erasure::record(&self.executor, log, entity.options()).await;
+        recorded.map(|()| denied).map_err(|error| BoardError::from(error).partly_done())
     }
 
     /// Returns the member as boards store it, and as text.

@@ -2,10 +2,12 @@
 
 mod amend;
 mod copy;
+pub(crate) mod erasure_log;
 mod league;
 mod many;
 mod memberships;
 mod read;
+pub(crate) mod reerase;
 mod submit;
 mod winners;
 

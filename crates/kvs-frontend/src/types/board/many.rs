@@ -7,6 +7,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::board::{BoardError, BoardUpdate, Boards, Submission};
 use kvs::entities::Executor;
+use kvs::internal::Erasure;
 use kvs::{BoxStream, CallOptions, DbaError, EntityName, OrderedBytes, Outcome};
 use kvs_macros::boxed;
 use serde::Serialize;
@@ -214,9 +215,19 @@ impl<'a> Walk<'a> {
         }
         let boards = self.run(true, may_write).await?;
         let (handle, names) = (handle(self.entities), self.names());
-        let feeds = handle.finish_erasure(names, self.prefix, self.member, &may_write).await?;
+        let log = self.allowed_part(Erasure::new(self.entities, self.prefix, true, self.member));
+        let feeds =
+            handle.finish_erasure(names, self.prefix, self.member, &log, &may_write).await?;
         denied.extend(feeds.into_iter().map(Content::Bytes));
         Ok(Memberships { boards, denied })
+    }
+
+    fn allowed_part(&self, erasure: Erasure) -> Vec<Erasure> {
+        #[cfg(feature = "server")]
+        if let Some(user) = self.user {
+            return access::erasures::allowed_part(user, &erasure);
+        }
+        vec![erasure]
     }
 
     fn is_restricted(&self) -> bool {

@@ -300,3 +300,22 @@ async fn a_typed_client_has_the_indexes_in_its_prefix() {
     assert_refused(kvs.index::<Value>("other", &fields).await);
     assert_refused(kvs.files("search/app:all").stat("manifest").await);
 }
+
+#[tokio::test]
+async fn a_typed_client_logs_and_sees_only_the_erasures_of_its_keys() {
+    let fixture = Fixture::start().await;
+    let (store, kvs) = (&fixture.server.kvs, fixture.connect("app", APP).await);
+    store.boards::<String, i64>().erase_all("other:", "bob").await.unwrap();
+    kvs.boards::<String, i64>().erase_all("", "ann").await.unwrap();
+    let logged = async |kvs: &Kvs| {
+        let log = kvs::internal::Erasure::all(kvs.entities()).await.unwrap();
+        let mut names =
+            Vec::from_iter(log.into_iter().map(|it| String::from_utf8(it.name).unwrap()));
+        names.sort();
+        names
+    };
+    assert_eq!(logged(store).await, ["app:", "other:"]);
+    assert_eq!(logged(&kvs).await, ["app:"]);
+    let log = kvs.entities().all_databases().set::<Vec<u8>>(kvs::internal::ERASURES);
+    assert_refused(log.pop(1).await);
+}

@@ -1,0 +1,107 @@
+//! The log of erasures, which lets a restore repeat those that came after its backup.
+//!
+//! The log is one set, so backups and standbys carry it like any other key. Flushes and restores never remove an entry.
+
+use kvs_collections::set::SetCommand;
+use kvs_core::codec::Bytes;
+use kvs_core::{CallOptions, Database, Result, Value};
+use serde::{Deserialize, Serialize};
+
+use crate::executor::Executor;
+use crate::registry::Command;
+
+/// The stored name of the log: the empty key of database 12, which no client can name.
+pub const ERASURES: &[u8] = b"\xFF\xFFkvsdb\x0C";
+
+pub(super) type Hash = [u8; 16];
+
+/// The erasure of one member from a key, or from all keys under a prefix. It has only a hash of the member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Erasure {
+    /// Random, so that the second erasure of a member who has returned is a new entry.
+    pub id: u64,
+    /// The database of the keys.
+    pub database: Database,
+    /// The key, or the prefix of the keys.
+    pub name: Vec<u8>,
+    /// Whether `name` is a prefix.
+    pub is_prefix: bool,
+    /// Erasures that named the same keys share a salt, so that a restore needn't hash each member once for each erasure.
+    pub(super) salt: Hash,
+    pub(super) hash: Hash,
+}
+
+impl Erasure {
+    /// Describes the erasure of `member`, as text, from keys in the database of `executor`.
+    pub fn new(executor: &Executor, name: &[u8], is_prefix: bool, member: &str) -> Self {
+        // The handles of database 0 also take the stored names of other databases.
+        let stored = executor.selected().qualify(name);
+        let (database, name) = Database::split(&stored);
+        let salt = hash(&Hash::default(), &stored);
+        let id = executor.router().env().cloned().unwrap_or_default().random.next_u64();
+        let hash = hash(&salt, member.as_bytes());
+        Self { id, database, name: name.to_vec(), is_prefix, salt, hash }
+    }
+
+    /// Returns this erasure for fewer keys.
+    #[must_use]
+    pub fn narrowed(&self, name: &[u8], is_prefix: bool) -> Self {
+        Self { name: name.to_vec(), is_prefix, ..self.clone() }
+    }
+
+    /// Adds `erasures` to the log. Call this after the erasing, because a backup that has an entry is taken to lack its member.
+    pub async fn record(
+        executor: &Executor,
+        erasures: &[Self],
+        options: &CallOptions,
+    ) -> Result<()> {
+        const AT_ONCE: usize = 256;
+        let log = executor.without_events().all_databases().entity(ERASURES);
+        let log = log.with(options.clone()).without_command().unchecked();
+        for erasures in erasures.chunks(AT_ONCE) {
+            let members = erasures.iter().map(|it| it.to_bytes().map(Bytes));
+            // Unlike an add, this works on a full disk, as erasing does.
+            let add = SetCommand::PutBack { members: members.collect::<Result<_>>()? };
+            log.run::<u64>(Command::Set(add)).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the log.
+    pub async fn all(executor: &Executor) -> Result<Vec<Self>> {
+        let log = executor.all_databases().set::<Vec<u8>>(ERASURES);
+        let (mut erasures, mut cursor) = (Vec::new(), Some(0));
+        // The log only grows, so its pages need no snapshot.
+        while let Some(from) = cursor {
+            let (entries, next) = log.scan(from, 1_000).await?;
+            for entry in entries {
+                erasures.push(Self::from_bytes(&entry)?);
+            }
+            cursor = next;
+        }
+        Ok(erasures)
+    }
+}
+
+pub(super) fn hash(salt: &Hash, bytes: &[u8]) -> Hash {
+    let (mut hasher, mut hash) = (blake3::Hasher::new(), Hash::default());
+    hasher.update(salt).update(bytes).finalize_xof().fill(&mut hash);
+    hash
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_format_is_frozen() {
+        let (database, salt) = (Database::new(3).unwrap(), [9; 16]);
+        let hash = hash(&salt, b"ann");
+        let erasure =
+            Erasure { id: 7, database, name: b"g/".to_vec(), is_prefix: true, salt, hash };
+        let bytes = [&[1, 1, 7, 3, 2, b'g', b'/', 1][..], &salt, &hash].concat();
+        assert_eq!(erasure.to_bytes().unwrap(), bytes);
+        assert_eq!(Erasure::from_bytes(&bytes).unwrap(), erasure);
+        assert_eq!(hash[..], blake3::hash(&[&salt[..], b"ann"].concat()).as_bytes()[..16]);
+    }
+}

@@ -1,0 +1,89 @@
+//! Keeps a restore from reviving erased members.
+//!
+//! Both the store and the archive have a log of erasures. The entries that only the store has came after the backup, so they are
+//! applied to the restored keys. The entries that only the archive has are added to the store, for restores of still older archives.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use kvs_consistency::internal::{Erasure, PendingErasures};
+use kvs_core::entity::{EntityName, header};
+use kvs_core::format::envelope::Envelope;
+use kvs_core::format::stored_key;
+use kvs_core::{CallOptions, Database, DbaError, Outcome, RowKind, Snapshot, Store, StoredRow};
+use kvs_macros::boxed;
+
+use super::live_rows::is_header;
+use super::plan::Plan;
+use super::read::ArchiveReader;
+use crate::error::{Error, Result};
+use crate::kvs::Kvs;
+
+impl Kvs {
+    /// Applies the erasures that are newer than `archive` to the keys that `plan` has restored from it.
+    #[boxed]
+    pub(super) async fn repeat_erasures(&self, archive: ArchiveReader, plan: &Plan) -> Result<()> {
+        let (mut archived, mut stored) =
+            (read_log(plan.erasures.clone()).await?, Erasure::all(self.entities()).await?);
+        let ids = |log: &[Erasure]| BTreeSet::from_iter(log.iter().map(|erasure| erasure.id));
+        let (archived_ids, stored_ids) = (ids(&archived), ids(&stored));
+        archived.retain(|erasure| !stored_ids.contains(&erasure.id));
+        stored.retain(|erasure| !archived_ids.contains(&erasure.id));
+
+        let pending = PendingErasures::new(stored);
+        if !pending.is_empty() {
+            for (database, keys) in affected_keys(archive, plan, &pending).await? {
+                pending.apply(&self.entities().database(database), keys).await?;
+            }
+        }
+        Ok(Erasure::record(self.entities(), &archived, &CallOptions::default()).await?)
+    }
+}
+
+/// Describes a failure of [`Kvs::repeat_erasures`].
+pub(super) fn unfinished(error: Error) -> DbaError {
+    DbaError::Ring {
+        operation: "load",
+        reason: format!(
+            "the keys are restored, but may have members that were erased since the backup; repeat the restore. The cause: {error}"
+        ),
+        outcome: Outcome::Unknown,
+        is_retryable: false,
+    }
+}
+
+/// Decodes the archive's log from its rows.
+async fn read_log(rows: Vec<StoredRow>) -> Result<Vec<Erasure>> {
+    if rows.is_empty() {
+        return Ok(Vec::new());
+    }
+    let store = Store::memory();
+    store.load(stream::iter([Ok(rows)]).boxed()).await?;
+    Ok(Erasure::all(Kvs::new(store).entities()).await?)
+}
+
+/// Lists the restored keys that may have erased members.
+async fn affected_keys(
+    archive: ArchiveReader,
+    plan: &Plan,
+    pending: &PendingErasures,
+) -> Result<BTreeMap<Database, Vec<EntityName>>> {
+    let (mut keys, mut pages) = (BTreeMap::<_, Vec<_>>::new(), archive.pages(|_| {}));
+    while let Some(page) = pages.try_next().await? {
+        for row in page.iter().filter(|row| is_header(&row.key)) {
+            // A restore leaves out the keys that it can't read.
+            if let Ok((RowKind::Entity, key)) = stored_key::decode(&row.key)
+                && plan.selection.has_entity(key.partition())
+                && let Ok(kind) =
+                    Envelope::decode(&row.value).and_then(|it| header::kind(it.payload))
+            {
+                let (database, name) = Database::split(key.partition());
+                let found = EntityName { name: name.to_vec(), kind };
+                if pending.may_affect(database, &found) {
+                    keys.entry(database).or_default().push(found);
+                }
+            }
+        }
+    }
+    Ok(keys)
+}

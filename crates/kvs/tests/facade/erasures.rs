@@ -1,0 +1,74 @@
+//! A restore repeats the erasures that came after its backup.
+
+use std::path::Path;
+
+use kvs::archive::RestoreOptions;
+use kvs::board::{ClosingWithWinners, Cycle, Period, Rules};
+use kvs::{Database, Json, Kvs};
+
+async fn go_back(kvs: &Kvs, archive: &Path) {
+    kvs.restore(archive, &RestoreOptions::default().replace(true), |_| {}).await.unwrap();
+}
+
+/// Gives two members a closed season, a leaderboard and a Redis sorted set under `g/`.
+async fn play(kvs: &Kvs) {
+    let rules = Rules::default().periods([Cycle::Season]).winners(2);
+    let cup = kvs.board::<u64, i64>("g/cup", &rules).await.unwrap();
+    for member in [7, 8] {
+        cup.add(&member, 1).await.unwrap();
+        kvs.leaderboard::<u64>("g/plain").set(&member, 1.0).await.unwrap();
+        for name in ["g/zset", "other"] {
+            kvs.zset::<String>(name).add(member.to_string(), 1.0).await.unwrap();
+        }
+    }
+    cup.close_season().await.unwrap();
+}
+
+/// Counts the members of the closed season, its winners, the leaderboard and both sorted sets.
+async fn sizes(kvs: &Kvs) -> [u64; 5] {
+    let closing = kvs.feed::<Json<ClosingWithWinners>>("g/cup/closings").head().await.unwrap();
+    [
+        kvs.existing_board::<u64, i64>("g/cup").period(Period::season(1)).len().await.unwrap(),
+        closing.unwrap().value.0.winners.len() as u64,
+        kvs.leaderboard::<u64>("g/plain").len().await.unwrap(),
+        kvs.zset::<String>("g/zset").len().await.unwrap(),
+        kvs.zset::<String>("other").len().await.unwrap(),
+    ]
+}
+
+#[tokio::test]
+async fn a_restore_revives_no_erased_member() {
+    let (directory, store) = (tempfile::tempdir().unwrap(), Kvs::memory());
+    let [before, after] = ["before.zip", "after.zip"].map(|name| directory.path().join(name));
+    let games = |store: &Kvs| store.database(Database::new(3).unwrap());
+    play(&store).await;
+    play(&games(&store)).await;
+    store.save(&before, |_| {}).await.unwrap();
+    games(&store).boards::<u64, i64>().erase_all("g/", &7).await.unwrap();
+    store.save(&after, |_| {}).await.unwrap();
+
+    // A rebuilt store learns of the erasure from the newer archive.
+    let rebuilt = Kvs::memory();
+    go_back(&rebuilt, &after).await;
+    for store in [&store, &store, &rebuilt] {
+        go_back(store, &before).await;
+        assert_eq!(sizes(&games(store)).await, [1, 1, 1, 1, 2]);
+        assert_eq!(sizes(store).await, [2; 5]);
+    }
+}
+
+#[tokio::test]
+async fn a_member_who_returned_before_the_backup_stays() {
+    let (directory, kvs) = (tempfile::tempdir().unwrap(), Kvs::memory());
+    let archive = directory.path().join("a.zip");
+    let board = kvs.board::<String, i64>("cup", &Rules::default()).await.unwrap();
+    board.erase("ann").await.unwrap();
+    board.add("ann", 1).await.unwrap();
+    kvs.save(&archive, |_| {}).await.unwrap();
+    go_back(&kvs, &archive).await;
+    assert_eq!(board.len().await.unwrap(), 1);
+
+    board.erase("ann").await.unwrap();
+    go_back(&kvs, &archive).await;
+    assert_eq!(board.len().await.unwrap(), 0);
+}
