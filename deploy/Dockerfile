@@ -5,7 +5,7 @@
 #   mkdir -m 700 deploy/secrets
 #   head -c 32 /dev/urandom | base64 > deploy/secrets/password && chmod 644 deploy/secrets/password
 #   docker run --volume kvs:/data --volume ./deploy/secrets/password:/password:ro --publish 127.0.0.1:8343:8343 \
-#     --stop-timeout 60 kvs serve --http-addr 0.0.0.0:8343 --password-file /password
+#     --stop-timeout 60 kvs serve --http-addr 0.0.0.0:8343 --password-file /password --trusted-network
 #
 # A new node uses RocksDB, and an existing volume keeps its engine. --build-arg FEATURES=encryption,fjall,search,server
 # leaves RocksDB out.

@@ -17,6 +17,8 @@ x-node: &node
     - --http-addr=0.0.0.0:8343
     - --cluster-key-file=/run/secrets/cluster.key
     - --password-file=/run/secrets/password
+    # The ports are published only on the host's loopback address. Before you change that, replace this flag with TLS.
+    - --trusted-network
   secrets:
     - cluster.key
     - password

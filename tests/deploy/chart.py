@@ -27,7 +27,7 @@ Object = dict[str, Any]
 Process = tuple[list[str], dict[str, str]]
 KVS, *ADDRESSES = sys.argv[1:]
 CHART = DEPLOY / "helm/kvs"
-TEMPLATE = ("helm", "template", "scores", str(CHART), "--namespace=games", "--set=image.repository=kvs")
+TEMPLATE = ("helm", "template", "scores", str(CHART), "--namespace=games", "--set=image.repository=kvs,trustedNetwork=true")
 SERVICE = "scores.games.svc"
 HOSTS = {f"scores-{n}.scores-nodes": address for n, address in enumerate(ADDRESSES)} | {SERVICE: ADDRESSES[0]}
 # Both Kubernetes and the shell would change this prefix if it weren't escaped.
@@ -53,6 +53,7 @@ def check_templates() -> None:
         assert generated == stored, f"{file.name} is out of date: run deploy/kubernetes/generate.sh"
     for setting, message in {
         "image.repository=": "set image.repository",
+        "trustedNetwork=false": "clear text",
         "replica=5": "replica",
         "replicas=2": "needs 3 pods",
         "safeToStop.podSeconds=-1": "podSeconds",

@@ -66,7 +66,7 @@ def server() -> None:
     assert not out.exists()
     os.environ["KVS_MAINTAINER"] = maintainer = "test <test@kvs.invalid>"
     run(*dist, "--binary", KVS, "--no-clients", cwd=DEPLOY)
-    run("helm", "lint", "--strict", "--set", "image.repository=kvs", package(f"kvs-chart-{VERSION}.tgz"))
+    run("helm", "lint", "--strict", "--set", "image.repository=kvs,trustedNetwork=true", package(f"kvs-chart-{VERSION}.tgz"))
 
     for directory in ("etc", "opt", "var/lib/dpkg"):
         (root / directory).mkdir(parents=True)

@@ -7,7 +7,8 @@ use crate::access::token::TokenKeys;
 
 /// How the Redis and HTTP ports authenticate clients and encrypt traffic.
 ///
-/// The default has no password and no TLS. A port without a password opens only on a loopback address.
+/// The default has no password and no TLS. A port opens beyond loopback only with a password, and with either TLS or a
+/// [trusted network](Self::trusted_network).
 ///
 /// ```
 /// # use kvs_frontend::Security;
@@ -22,6 +23,8 @@ pub struct Security {
     pub tls: Tls,
     #[doc(hidden)]
     pub token_keys: TokenKeys,
+    #[doc(hidden)]
+    pub is_network_trusted: bool,
 }
 
 impl Security {
@@ -46,6 +49,17 @@ impl Security {
     pub fn tls(self, chain: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Result<Self, ServeError> {
         let tls = Tls::from_pem(chain.as_ref(), key.as_ref()).map_err(ServeError::Certificate)?;
         Ok(Self { tls, ..self })
+    }
+
+    /// Lets ports open beyond loopback without TLS. Passwords and data then cross the network in clear text.
+    ///
+    /// ```
+    /// # use kvs_frontend::Security;
+    /// let behind_a_tls_proxy = Security::default().password("for admins").trusted_network();
+    /// ```
+    #[must_use]
+    pub fn trusted_network(self) -> Self {
+        Self { is_network_trusted: true, ..self }
     }
 
     /// Makes the HTTP port accept the read tokens that one of `keys` has signed. A second key allows a rotation.

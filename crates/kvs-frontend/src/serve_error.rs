@@ -17,6 +17,15 @@ pub enum ServeError {
         /// The listen address.
         address: SocketAddr,
     },
+    /// The address is not a loopback address, there is no TLS, and the network isn't declared as trusted.
+    #[error(
+        "passwords would reach {address} in clear text; enable TLS, declare the network as trusted \
+         (`Security::trusted_network`, or kvs serve --trusted-network), or listen on 127.0.0.1"
+    )]
+    Unencrypted {
+        /// The listen address.
+        address: SocketAddr,
+    },
     /// The address can't be bound, for example because it is in use.
     #[error("cannot listen on {address}")]
     Bind {

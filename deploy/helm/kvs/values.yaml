@@ -48,6 +48,9 @@ zones:
   # Leaves a pod pending if it would make the spread over zones uneven. The machines must have the label.
   requireSpread: false
 
+# Lets clients connect without TLS, so that passwords cross the cluster's network in clear text. Set this or `tls.clients.secret`.
+trustedNetwork: false
+
 # Each secret has the entries `tls.crt`, `tls.key` and `ca.crt`.
 tls:
   clients:

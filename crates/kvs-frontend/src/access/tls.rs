@@ -40,6 +40,11 @@ impl Tls {
         Ok(())
     }
 
+    /// Returns whether connections are encrypted.
+    pub fn is_enabled(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Wraps an accepted connection.
     pub fn accept(&self, stream: TcpStream) -> Stream {
         let Some(acceptor) = &self.0 else { return Stream::Plain(stream) };

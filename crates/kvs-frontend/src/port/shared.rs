@@ -44,8 +44,10 @@ impl Shared {
             "read_password",
             "requires a password, without which every client has full access",
         )?;
+        let is_private = security.tls.is_enabled() || security.is_network_trusted;
         for &address in addresses {
             Exposed::check(address, full.is_some()).or(Err(ServeError::Unprotected { address }))?;
+            Exposed::check(address, is_private).or(Err(ServeError::Unencrypted { address }))?;
         }
         Ok(Self {
             users: Users::open(security.passwords.clone(), users_dir).await,
@@ -82,4 +84,25 @@ pub fn id_window(window: Duration) -> Result<IdWindow, ServeError> {
     let is_valid = (Duration::from_millis(1)..=IdempotencyKey::WINDOW_MAX).contains(&window);
     ServeError::ensure(is_valid, "id_window", "must be from 1 millisecond to 30 days")?;
     Ok(IdWindow(window))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// This opens no port.
+    #[tokio::test]
+    async fn a_password_beyond_loopback_needs_tls_or_a_trusted_network() {
+        let check = async |security: Security, address: &str| {
+            Shared::new(security, &[address.parse().unwrap()], None).await.map(drop)
+        };
+        let password = || Security::default().password("secret");
+        assert!(check(password(), "127.0.0.1:1").await.is_ok());
+        for open in ["0.0.0.0:1", "[::]:1"] {
+            assert!(matches!(check(password(), open).await, Err(ServeError::Unencrypted { .. })));
+            assert!(check(password().trusted_network(), open).await.is_ok());
+            let without_password = check(Security::default().trusted_network(), open).await;
+            assert!(matches!(without_password, Err(ServeError::Unprotected { .. })));
+        }
+    }
 }

@@ -113,6 +113,7 @@ pub(crate) async fn run_with(
         passwords: passwords.clone(),
         tls,
         token_keys: token_keys.clone(),
+        is_network_trusted: settings.trusted_network,
     };
     let mut signals = Signals::new()?;
     if settings.metrics {

@@ -178,6 +178,12 @@ pub(super) struct Settings {
     #[arg(long, env = "KVS_CLIENT_KEY", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(super) client_key: Option<PathBuf>,
+    /// Let the Redis and HTTP ports listen beyond loopback without TLS, so that passwords cross the network in clear text
+    #[arg(long, env = "KVS_TRUSTED_NETWORK", hide_env_values = true, hide_default_value = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(action = ArgAction::Set, default_value = "false")]
+    pub(super) trusted_network: bool,
     /// Directory for backups that are saved and loaded over HTTP, and for a scheduled backup until it is stored [default:
     /// archives in the data directory]
     #[arg(long, env = "KVS_ARCHIVE_DIR", hide_env_values = true, value_name = "DIR")]
@@ -365,7 +371,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Rejects ports that other machines could reach without authentication.
+    /// Rejects ports that other machines could reach without authentication, or with passwords in clear text.
     fn check_listeners(&self) -> Result<(), String> {
         let password = (self.password_file.is_some(), "--password-file");
         // TLS protects only the TCP streams, so UDP gossip needs the cluster key in any case.
@@ -378,6 +384,15 @@ impl Settings {
             Exposed::check(address, protected).map_err(|problem| {
                 format!("{flag}: {problem}; set {remedy}, or listen on 127.0.0.1")
             })?;
+        }
+        let is_private = self.client_cert.is_some() || self.trusted_network;
+        for (flag, Listen(address)) in
+            [("--resp-addr", self.resp_addr), ("--http-addr", self.http_addr)]
+        {
+            Exposed::check(address, is_private).or(Err(format!(
+                "{flag}: passwords would reach {address} in clear text; set --client-cert and --client-key, or \
+                 --trusted-network if nobody else can read this network's traffic"
+            )))?;
         }
         Ok(())
     }

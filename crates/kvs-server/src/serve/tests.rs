@@ -163,8 +163,11 @@ fn errors_name_the_invalid_setting() {
     let problem = settings(&["--quorum", "2,3,1"], None).unwrap_err();
     assert!(!problem.contains("--allow-weak-quorum"), "{problem}");
     let open = ["--resp-addr", "0.0.0.0:1", "--password-file", "p", "--rpc-addr", "0.0.0.0:2"];
-    let open = settings(&[&open[..], &["--cluster-key-file", "k"]].concat(), None);
-    assert!(open.is_ok(), "{open:?}");
+    let open =
+        |more: &[&str]| settings(&[&open[..], &["--cluster-key-file", "k"], more].concat(), None);
+    assert!(open(&[]).unwrap_err().contains("--trusted-network"));
+    open(&["--trusted-network"]).unwrap();
+    open(&["--client-cert", "c", "--client-key", "k"]).unwrap();
     assert!(settings(&["--allow-weak-quorum", "--quorum", "3,1,1"], None).is_ok());
 }
 

@@ -226,6 +226,9 @@ done
 
 {{/* Refuses the combinations of values that values.schema.json can't explain. */}}
 {{- define "kvs.validate" -}}
+{{- if not (or .Values.tls.clients.secret .Values.trustedNetwork) }}
+  {{- fail "passwords would cross the network in clear text: set tls.clients.secret, or trustedNetwork=true" }}
+{{- end }}
 {{- $copies := .Values.quorum | splitList "," | first | int }}
 {{- if lt (int .Values.replicas) $copies }}
   {{- fail (printf "the quorum %s needs %d pods: raise replicas, or lower quorum" .Values.quorum $copies) }}
@@ -249,7 +252,7 @@ done
 {{- range list "node-name" "join" "bootstrap" "replace-by-name" "quorum" "advertise-addr" "rpc-addr" "resp-addr" "http-addr"
   "data-dir" "cluster-key-file" "password-file" "client-cert" "client-key" "tls-cert" "tls-key" "tls-ca" "backup-to"
   "backup-every" "backup-keep" "backup-continuous" "standby-of" "standby-delay" "standby-cluster" "s3-endpoint"
-  "standby-s3-endpoint" "standby-s3-region" "backup-key-file" }}
+  "standby-s3-endpoint" "standby-s3-region" "backup-key-file" "trusted-network" }}
   {{- if hasKey $.Values.settings . }}
     {{- fail (printf "remove settings.%s: the chart sets that flag; see values.yaml" .) }}
   {{- end }}

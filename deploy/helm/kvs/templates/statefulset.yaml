@@ -72,6 +72,8 @@ spec:
             {{- if .Values.tls.clients.secret }}
             - --client-cert=/tls/clients/tls.crt
             - --client-key=/tls/clients/tls.key
+            {{- else }}
+            - --trusted-network
             {{- end }}
             {{- if .Values.tls.nodes.secret }}
             - --tls-cert=/tls/nodes/tls.crt
