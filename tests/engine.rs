@@ -48,9 +48,9 @@ impl Engine {
         Self::ALL.into_iter().find(|engine| engine.name() == name)
     }
 
-    /// Opens a store in `dir` with the default settings.
+    /// Opens a store in `dir` that syncs once a second.
     pub fn open(self, dir: &Path) -> Result<Store> {
-        self.open_with(dir, Durability::default(), Env::system())
+        self.open_with(dir, Durability::Interval, Env::system())
     }
 
     /// Opens a store in `dir` with the given durability and environment.

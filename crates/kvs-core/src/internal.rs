@@ -9,6 +9,7 @@ pub use crate::file::rows::file_key;
 pub use crate::file::runs::{RunRef, RunState};
 pub use crate::records::{CHUNKS_PREFIX, ESSENTIAL_PARTITION, is_chunk};
 pub use crate::shards::Shards;
+pub use crate::store::sync_once::share_sync;
 
 /// The version of the messages between nodes, and from Rust clients to nodes. Only equal versions work together.
 pub const PROTOCOL: u16 = 10;

@@ -34,6 +34,8 @@ use crate::warnings;
 
 /// The number of feeds that are filled concurrently.
 const FEEDS_AT_ONCE: usize = 16;
+/// The number of entries that are added in one write, which a node syncs.
+const ENTRIES_AT_ONCE: usize = 200;
 /// A match is an entry in the feeds of its division and of both teams.
 const ENTRIES_PER_MATCH: usize = 3;
 /// How often a feed is read before the load gives up.
@@ -216,22 +218,31 @@ impl Loader<'_> {
                 feed.raw.remove(eid).await?;
             }
         }
-        let (mut added, mut new_ones) = (Vec::new(), HashSet::new());
+        let mut missing = Vec::new();
         for (index, incoming) in incoming {
             let id = incoming.id();
             let old = newest.get(&id).map(|old| &old.value);
             let new = old.map_or_else(|| (*incoming).clone(), |old| incoming.merged_with(old));
             let is_stored = old == Some(&new) && !respelled.contains(&id);
             if !is_stored && !outdated.contains(&id) {
-                let eid = feed.add(&new).await?;
-                match newest.insert(id.clone(), Entry { eid, value: new }) {
-                    Some(old) => replaced.push(old.eid),
-                    None => drop(new_ones.insert(id)),
-                }
-                added.push(*index);
+                missing.push((*index, new));
             }
-            self.bar.inc(1);
         }
+        // A team that plays itself has the match twice.
+        missing.dedup_by_key(|(index, _)| *index);
+        self.bar.inc((incoming.len() - missing.len()) as u64);
+        let mut new_ones = HashSet::new();
+        for batch in missing.chunks(ENTRIES_AT_ONCE) {
+            let eids = feed.add_all(batch.iter().map(|(_, game)| game.clone()).collect()).await?;
+            for ((_, game), eid) in batch.iter().zip(eids) {
+                match newest.insert(game.id(), Entry { eid, value: game.clone() }) {
+                    Some(old) => replaced.push(old.eid),
+                    None => drop(new_ones.insert(game.id())),
+                }
+            }
+            self.bar.inc(batch.len() as u64);
+        }
+        let added = missing.into_iter().map(|(index, _)| index).collect();
         for eid in replaced {
             feed.raw.remove(eid).await?;
         }
@@ -350,10 +361,14 @@ impl MatchFeed {
         Self { matches: entities.feed(name), raw: entities.feed(name) }
     }
 
-    async fn add(&self, game: &Match) -> Result<Eid> {
-        let game = Versioned(game.clone());
-        Ok(match self.matches.add(&game).await {
-            Err(DbaError::TypeMismatch { .. }) => self.raw.add(&Raw(game.to_bytes()?)).await?,
+    async fn add_all(&self, games: Vec<Match>) -> Result<Vec<Eid>> {
+        let games = Vec::from_iter(games.into_iter().map(Versioned));
+        Ok(match self.matches.add_all(&games).await {
+            Err(DbaError::TypeMismatch { .. }) => {
+                let raw = games.iter().map(|game| game.to_bytes().map(Raw));
+                let raw: Vec<_> = raw.collect::<Result<_, DbaError>>()?;
+                self.raw.add_all(&raw).await?
+            }
             added => added?,
         })
     }

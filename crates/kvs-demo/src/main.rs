@@ -44,7 +44,7 @@ fn run(Cli { query, store, json }: Cli) -> Result {
     let (file, mut out) = (Matches::built_in()?, Output::new(json));
     runtime.block_on(async {
         let kvs = store.for_demo("").open_or_create().await?;
-        let loaded = kvs_demo::load(kvs.entities(), &file, json).await?;
+        let loaded = kvs.sync_once(kvs_demo::load(kvs.entities(), &file, json)).await?;
         kvs_demo::report(&loaded, &query, kvs.entities(), &mut out).await
     })?;
     out.finish()

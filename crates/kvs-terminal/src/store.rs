@@ -33,7 +33,7 @@ pub struct StoreArgs {
     pub backend: Option<Backend>,
 
     /// When writes are synced to disk: always (before each reply), interval (every second) or os (left to the operating
-    /// system) [default: interval]
+    /// system) [default: always]
     #[arg(long, global = true, value_enum, ignore_case = true, hide_possible_values = true)]
     pub durability: Option<Durability>,
 }
@@ -43,9 +43,9 @@ pub struct StoreArgs {
 #[serde(rename_all = "lowercase")]
 pub enum Durability {
     /// Before each reply.
+    #[default]
     Always,
     /// Every second.
-    #[default]
     Interval,
     /// Left to the operating system.
     Os,

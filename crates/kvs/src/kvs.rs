@@ -48,6 +48,7 @@ pub struct Kvs {
 
 /// How the store is deployed.
 #[derive(Clone)]
+#[allow(clippy::large_enum_variant, reason = "a box would cost each clone an allocation")]
 pub(crate) enum Mode {
     /// All data is in the local store.
     Embedded { store: Store, entities: LocalEntities },

@@ -130,6 +130,7 @@ mod remove;
 pub mod search;
 #[cfg(feature = "cluster")]
 mod shipped_records;
+mod sync_once;
 pub mod timeline;
 mod transact;
 mod versions;

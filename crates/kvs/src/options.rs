@@ -89,7 +89,7 @@ impl FromStr for Backend {
 /// # async fn example() -> kvs::Result<()> {
 /// let kvs = Options::new()
 ///     .backend(Backend::Fjall)
-///     .durability(Durability::Always)
+///     .durability(Durability::Interval)
 ///     .cache_bytes(1 << 30)
 ///     .open("data")
 ///     .await?;
@@ -108,7 +108,7 @@ pub struct Options {
 
 impl Options {
     /// Returns the defaults: the directory's existing backend (for a new directory, RocksDB if compiled in), a sync
-    /// every second, a 256 MiB cache and a 64 MiB write buffer. If the process has a [memory budget](crate::memory), that
+    /// before each write returns, a 256 MiB cache and a 64 MiB write buffer. If the process has a [memory budget](crate::memory), that
     /// sizes the cache and the write buffer instead.
     pub fn new() -> Self {
         Self::default()

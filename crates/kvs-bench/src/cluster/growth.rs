@@ -60,6 +60,7 @@ impl Series {
 async fn puts(buckets: u32, keys: u64) -> Result<f64> {
     let directory = tempfile::tempdir()?;
     let mut config = ClusterConfig::new(directory.path(), free_address()?);
+    config.storage = crate::raw::like_peers();
     config.node.hashing = Some(Hashing::new(32, buckets)?);
     let kvs = Kvs::cluster(config).await?;
     let records = kvs.records();

@@ -15,7 +15,7 @@ use super::resp::Resp;
 use crate::Result;
 use crate::measure::retry;
 
-/// The flags of nodes that sync each write before they acknowledge it. By default, nodes sync once a second.
+/// The flags of nodes that sync each write before they acknowledge it. The other nodes sync once a second.
 pub(super) const SYNCED: &[&str] = &["--durability", "always"];
 /// The flags for read leases, with which owners serve reads without contacting other replicas.
 pub(super) const LEASED: &[&str] = &["--read-lease", "2s"];
@@ -140,6 +140,7 @@ impl Library {
         let others = Processes::spawn(&Program::at(process::kvs()?), 2, &[]).await?;
         let directory = tempfile::tempdir()?;
         let mut config = ClusterConfig::new(directory.path(), free_address()?);
+        config.storage = crate::raw::like_peers();
         config.node.join = vec![others.first()?.addresses.rpc.to_string()];
         Ok(Self { kvs: Kvs::cluster(config).await?, _others: others, _directory: directory })
     }

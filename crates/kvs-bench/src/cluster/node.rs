@@ -78,6 +78,10 @@ impl Node {
         } else if !flags.contains(&SINGLE_NODE) {
             process::share_cores(&mut command, THREADS_VARIABLE);
         }
+        if !flags.contains(&"--durability") {
+            // The peers that we compare with sync once a second.
+            command.args(["--durability", "interval"]);
+        }
         let server = Server::start(command.args(flags), resp).await?;
         Ok(Self { server, addresses, directory })
     }

@@ -97,5 +97,5 @@ pub(crate) fn load(engine: Engine, directory: &Path, keys: u64) -> Result {
 }
 
 fn open(runtime: &Runtime, backend: Backend, directory: &Path) -> Result<Kvs> {
-    Ok(runtime.block_on(kvs::Options::new().backend(backend).open(directory))?)
+    Ok(runtime.block_on(crate::raw::like_peers().backend(backend).open(directory))?)
 }

@@ -65,7 +65,12 @@ pub(crate) trait Raw: Send + Sync {
     fn sync(&self) -> Result;
 }
 
-/// Opens a raw engine. It is synced once a second, as `kvs` does by default.
+/// Returns the options of a store that syncs once a second, as the raw engines and the peers do.
+pub(crate) fn like_peers() -> kvs::Options {
+    kvs::Options::new().durability(kvs::Durability::Interval)
+}
+
+/// Opens a raw engine. It is synced once a second.
 pub(crate) fn open(engine: Engine, directory: &Path) -> Result<Synced> {
     let engine: Arc<dyn Raw> = match engine {
         Engine::RawRocksdb | Engine::Rocksdb => Arc::new(rocksdb::open(directory)?),

@@ -70,8 +70,9 @@ async fn put(index: &Index<Document>, numbers: std::ops::Range<u64>) -> Result {
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
     let directory = tempfile::tempdir()?;
-    let open =
-        || async { kvs::Options::new().backend(Backend::RocksDb).open(directory.path()).await };
+    let open = || async {
+        crate::raw::like_peers().backend(Backend::RocksDb).open(directory.path()).await
+    };
     let mut kvs: Kvs = open().await?;
     let index = kvs.index::<Document>("bench", &fields()).await?;
     let mut bare = Bare::new()?;

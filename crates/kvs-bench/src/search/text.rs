@@ -18,7 +18,7 @@ const TIMED: usize = 500;
 /// Measures quality on a small catalog, and latency on one of `large` titles.
 pub(super) async fn measure(large: u64, report: &mut Report) -> Result {
     let directory = tempfile::tempdir()?;
-    let kvs = kvs::Options::new().backend(Backend::RocksDb).open(directory.path()).await?;
+    let kvs = crate::raw::like_peers().backend(Backend::RocksDb).open(directory.path()).await?;
     let mut rng = Rng(7);
 
     let catalog = titles(CATALOG);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt};
 use kvs_core::env::uncancelled;
+use kvs_core::internal::share_sync;
 use kvs_core::{BoxStream, CallOptions, Value};
 
 use crate::protocol::batch::{COMMANDS_MAX, CONCURRENCY};
@@ -42,7 +43,7 @@ async fn run_part<A: Value>(
     let running = in_waves(rest, concurrency, move |(name, command)| {
         let (entities, options) = (entities.clone(), options.clone());
         // The command holds the entity's lock, so it must progress even while the stream isn't polled.
-        uncancelled(async move { entities.run(&name, command, &options).await })
+        uncancelled(share_sync(async move { entities.run(&name, command, &options).await }))
     });
     // Batched replies bypass the concurrency limit, so that more commands are in flight and share round trips.
     let both = (answers.into_iter(), running);

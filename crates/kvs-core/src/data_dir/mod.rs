@@ -209,6 +209,13 @@ impl Folder {
         }
     }
 
+    /// Flushes the drive's write cache on macOS, where `fsync` doesn't. RocksDB does so itself only if it was compiled with
+    /// `HAVE_FULLFSYNC`, which cargo's build of it lacks. The standard library uses `F_FULLFSYNC`.
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn flush_drive(&self) -> io::Result<()> {
+        if cfg!(target_vendor = "apple") { File::open(&self.data)?.sync_all() } else { Ok(()) }
+    }
+
     /// Allows the store in `path` to open although synced writes are missing. For callers that can restore them from
     /// other replicas.
     pub fn accept_loss(path: &Path) -> Result<()> {

@@ -10,8 +10,7 @@
 //! 3. The store calls the engine on the caller's thread. If the engine reports that it would block, the call moves to
 //!    the blocking pool. A write of more than 64 KiB goes to a dedicated thread instead, unless the engine has to sync
 //!    it (`long_writes.rs`).
-//! 4. The write is acknowledged. It now survives a crash of the process. Whether it survives a power loss depends on
-//!    the `Durability`.
+//! 4. The write is acknowledged. It now survives a crash of the process, and with the default `Durability` a power loss.
 //!
 //! A read also tries the caller's thread first. So a cached read costs little more than with the raw engine, and a slow
 //! disk doesn't stall the async runtime.
@@ -31,6 +30,7 @@ mod snapshot;
 mod stored_rows;
 mod sync;
 mod sync_marker;
+pub(crate) mod sync_once;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -42,6 +42,7 @@ use std::thread::Builder;
 
 use async_trait::async_trait;
 use kvs_macros::SendSync;
+use tokio::sync::Notify;
 
 use crate::data_dir::space::DiskReserve;
 use crate::data_dir::sync_position::Loss;
@@ -112,6 +113,8 @@ pub struct Store {
     gate: Arc<WriteGate>,
     poison: Arc<Poison>,
     mark: Option<Arc<SyncMarker>>,
+    /// Notified of the writes through this handle, except vital ones.
+    write_signal: Option<Arc<Notify>>,
     locks: Arc<Locks>,
     tombstones: Arc<Tombstones>,
     env: Env,
@@ -150,6 +153,7 @@ impl Store {
             is_admitted: false,
             is_vital: false,
             mark: None,
+            write_signal: None,
             env,
         }
     }
@@ -205,6 +209,27 @@ impl Store {
     #[must_use]
     pub fn admitted(&self) -> Self {
         Self { is_admitted: true, ..self.clone() }
+    }
+
+    /// Returns a handle that notifies `signal` after each write, unless the write is [vital](Self::vital).
+    ///
+    /// ```
+    /// use kvs_core::{Dba, Key, RowKind, Store};
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let written = std::sync::Arc::new(tokio::sync::Notify::new());
+    /// let store = Store::memory().with_write_signal(written.clone());
+    /// store.rows(RowKind::Plain).put(&Key::new("vote", ""), vec![1]).await?;
+    /// written.notified().await;
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    #[must_use]
+    pub fn with_write_signal(&self, signal: Arc<Notify>) -> Self {
+        Self { write_signal: Some(signal), ..self.clone() }
+    }
+
+    fn signal_write(&self) {
+        self.write_signal.iter().filter(|_| !self.is_vital).for_each(|signal| signal.notify_one());
     }
 
     /// Returns the engine's name.
@@ -346,8 +371,7 @@ impl Store {
         writes: WriteSet,
         options: &CallOptions,
     ) -> Result<()> {
-        let sync = self.durability == Durability::Always;
-        self.apply(operation, writes, sync, options).await
+        self.apply(operation, writes, self.must_sync(), options).await
     }
 
     async fn apply(
@@ -402,6 +426,7 @@ impl Store {
             false => self.run_as(io, operation, options, write).await,
         };
         written.inspect_err(|_| self.disk.force_check())?;
+        self.signal_write();
         if syncs_separately { self.syncs.wait().await } else { Ok(()) }
     }
 
@@ -422,7 +447,7 @@ impl Store {
     /// Applies `writes` on the caller's thread. Returns `None` if that would block on a sync or the disk, or if the
     /// write is refused.
     fn try_write(&self, writes: &WriteSet) -> Option<Result<()>> {
-        let waits = self.durability == Durability::Always
+        let waits = self.must_sync()
             || self.poison.reason().is_some()
             || self.check_reserve(writes.bytes(), writes.priority()).is_err();
         let writing = self.mark.as_ref().map(|mark| mark.try_begin());
@@ -437,6 +462,7 @@ impl Store {
         }
         self.syncer.written();
         self.syncs.written();
+        self.signal_write();
         let written = written.map_err(|error| self.error("write", error));
         Some(written.inspect_err(|_| self.disk.force_check()))
     }

@@ -20,10 +20,10 @@ use crate::error::{DbaError, Result};
 /// | `Os` | yes | once the operating system has written it back |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
-    /// Sync each write before it is acknowledged.
+    /// Sync each write before it is acknowledged. Concurrent writes share a sync.
+    #[default]
     Always,
     /// Sync once a second.
-    #[default]
     Interval,
     /// Leave syncing to the operating system.
     Os,

@@ -257,7 +257,7 @@ impl World {
         bucket.take_over(adopted, rules.loaded_intents);
     }
 
-    /// The default durability may lose acknowledged transactions, but never a part of one.
+    /// The durability `interval` may lose acknowledged transactions, but never a part of one.
     fn lose_power(&mut self, bucket: usize, kept: usize) {
         self.setting.power_failures -= 1;
         for coordinator in self.coordinators.iter_mut().filter(|it| it.phase == Phase::Acknowledged)

@@ -302,7 +302,9 @@ impl Settings {
     pub(super) fn complete(mut self, store: &StoreArgs) -> Result<Self, String> {
         self.data_dir = store.dir().to_owned();
         self.backend = store.backend.map(kvs::Backend::name);
-        self.durability = store.durability.unwrap_or_default();
+        let is_in_memory = store.backend == Some(kvs::Backend::Memory);
+        self.durability =
+            store.durability.or(is_in_memory.then_some(Durability::Os)).unwrap_or_default();
         let archive_dir = self.archive_dir.get_or_insert_with(|| store.dir().join("archives"));
         self.backup = self.backup_flags.schedule(archive_dir)?;
         self.backup_continuous = self.backup.as_ref().is_some_and(|it| it.is_continuous);

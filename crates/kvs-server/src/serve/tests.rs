@@ -56,10 +56,18 @@ fn sentinel_services_are_checked() {
 }
 
 #[test]
+fn a_node_with_a_disk_syncs_every_write_by_default() {
+    for (flags, durability) in [(&[][..], "always"), (&["--backend", "memory"], "os")] {
+        let json = settings(flags, None).unwrap().as_json();
+        assert!(json.contains(&format!("\"durability\":\"{durability}\"")), "{json}");
+    }
+}
+
+#[test]
 fn flags_override_the_file() {
     let file = r#"
         data-dir = "elsewhere"
-        durability = "always"
+        durability = "interval"
         resp-addr = "127.0.0.1:7000"
         http-addr = "127.0.0.1:7001"
         join = ["a:1", "b:2"]
@@ -79,7 +87,7 @@ fn flags_override_the_file() {
     assert_eq!(settings.gather_timeout.to_string(), "500ms");
     assert!(settings.allow_weak_quorum);
     let json: serde_json::Value = serde_json::from_str(&settings.as_json()).unwrap();
-    assert_eq!(json["durability"], "always");
+    assert_eq!(json["durability"], "interval");
     assert_eq!(json["log_format"], "json");
 }
 

@@ -130,6 +130,9 @@ impl Node {
         let Addresses { rpc, resp, http } = &self.addresses;
         let limit = self.open_files.map_or(String::new(), |limit| format!("ulimit {limit} && "));
         let joins = self.flags.iter().any(|flag| flag == "--join");
+        // Many nodes run at once, and their syncs would wait for each other.
+        let has_durability =
+            self.flags.iter().any(|flag| flag == "--durability" || flag == "--config");
         let buckets = self.buckets.take().filter(|_| !joins);
         let (stdout, stderr) = match self.output.take() {
             Some(pipe) => (pipe.try_clone().unwrap().into(), pipe.into()),
@@ -146,6 +149,7 @@ impl Node {
             .args(["--http-addr", &http.to_string()])
             // These can't override the flags above, because each flag is accepted only once.
             .args(&self.flags)
+            .args((!has_durability).then_some("--durability=interval"))
             .env_remove("KVS_LOG")
             .env_remove("KVS_PASSWORD_FILE")
             .envs(buckets.map(|buckets| ("KVS_BUCKETS", buckets.to_string())))

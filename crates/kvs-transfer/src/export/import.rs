@@ -126,9 +126,8 @@ pub async fn import(
         })
         .await?;
     }
-    let (kvs, name) = (kvs.clone(), name.to_owned());
-    let mut job = Job { kvs, name, options, input, progress };
-    let counts = data_type.import(&mut job).await?.with_invalid(job.input.skipped);
+    let mut job = Job { kvs: kvs.clone(), name: name.to_owned(), options, input, progress };
+    let counts = kvs.sync_once(data_type.import(&mut job)).await?.with_invalid(job.input.skipped);
     Ok(Imported { kind: data_type.name(), counts, notes: job.input.notes })
 }
 

@@ -112,7 +112,7 @@ impl<'a> Checked<'a> {
         progress: &Progress,
         stop: impl Future<Output = Failure> + Send,
     ) -> Result<u64> {
-        load(self.source, &self.plan, kvs.entities(), progress, stop).await
+        load(self.source, &self.plan, (kvs, kvs.entities()), progress, stop).await
     }
 
     fn problems(&self) -> Vec<String> {

@@ -40,13 +40,13 @@ const SCRATCH_MEMORY_BYTES: usize = 16 << 20;
 pub(super) async fn load(
     source: &Source,
     plan: &Plan,
-    store: &Executor,
+    (kvs, store): (&Kvs, &Executor),
     progress: &Progress,
     stop: impl Future<Output = Failure> + Send,
 ) -> Result<u64> {
     let stop = pin!(stop);
     let mut loader =
-        Loader { store, plan, stop, running: VecDeque::new(), scratch: None, written: 0 };
+        Loader { kvs, store, plan, stop, running: VecDeque::new(), scratch: None, written: 0 };
     let mut loaded = loader.run(source, progress).await;
     while !loader.running.is_empty() {
         loaded = loaded.and(loader.finish_batch().await);
@@ -82,6 +82,8 @@ fn check(stop: &mut Stop<'_>) -> Result {
 }
 
 struct Loader<'a> {
+    kvs: &'a Kvs,
+    /// The entities of `kvs`, perhaps with a fence.
     store: &'a Executor,
     plan: &'a Plan,
     /// Polled between steps. A cancelled step could still write to the temporary directory after its removal.
@@ -118,7 +120,8 @@ impl Loader<'_> {
                 }
                 let batch =
                     load_small(self.store.database(database), parts, self.plan.options.existing);
-                self.running.push_back(spawn(batch));
+                let kvs = self.kvs.clone();
+                self.running.push_back(spawn(async move { kvs.sync_once(batch).await }));
             }
         }
         Ok(())

@@ -33,7 +33,9 @@ impl Kvs {
             self.drop_index_directory(&directory).await?;
         }
         if let Some(prefix) = selection.prefix() {
-            return self.delete_selected(prefix, selection, self.keys(prefix)).await;
+            return self
+                .sync_once(self.delete_selected(prefix, selection, self.keys(prefix)))
+                .await;
         }
         let _loading = entities.loading().await;
         let (rows, mut spared) = (store.rows(RowKind::Entity), Vec::new());

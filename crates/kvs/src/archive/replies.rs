@@ -24,7 +24,7 @@ pub(super) async fn load_embedded(store: &Store, pages: Pages) -> Result<u64> {
             Ok(page.map_or_else(|| (Vec::new(), None), |page| (vec![page], Some(incoming))))
         })
     });
-    store.load(others).await
+    store.sync_once(store.load(others)).await
 }
 
 struct Incoming {

@@ -42,8 +42,11 @@ const COMPILE: &str = "ROCKSDB_COMPILE";
 const OPT_LEVEL: u8 = 2;
 
 /// Allows inlining, since a static library's functions can't be interposed, and disables the per-thread performance
-/// counters, which kvs doesn't read.
-const FLAGS: &str = "-fno-semantic-interposition -DNPERF_CONTEXT";
+/// counters, which kvs doesn't read. On macOS, it makes every sync flush the drive's cache.
+const FLAGS: &str = match cfg!(target_os = "macos") {
+    true => "-fno-semantic-interposition -DNPERF_CONTEXT -DHAVE_FULLFSYNC",
+    false => "-fno-semantic-interposition -DNPERF_CONTEXT",
+};
 
 /// Which build of RocksDB a task needs.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -38,7 +38,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) async fn measure(settings: &Settings, report: &mut Report) -> Result {
     let (directory, objects) = (tempfile::tempdir()?, Objects::new());
-    let config = ClusterConfig::new(directory.path().join("node"), free_address()?);
+    let mut config = ClusterConfig::new(directory.path().join("node"), free_address()?);
+    config.storage = crate::raw::like_peers();
     let (node, limit) = (Kvs::cluster(config).await?, Duration::from_secs(settings.day_seconds));
     let rounds = generate(&node, &objects, directory.path(), limit).await;
     node.shutdown().await;

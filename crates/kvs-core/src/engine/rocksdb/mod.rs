@@ -260,6 +260,13 @@ impl RocksDb {
         manifest::note_synced(self.dir.data(), &self.manifest_synced);
     }
 
+    /// Completes a sync of the log up to the write `number`.
+    fn finish_sync(&self, number: u64) -> EngineResult<()> {
+        self.dir.flush_drive().map_err(EngineError::write)?;
+        self.dir.synced(number);
+        Ok(())
+    }
+
     fn file_checks(&self) -> io::Result<FileChecks> {
         let (handle, data) = (self.database.downgrade(), self.dir.data());
         let mut checks: FileChecks = vec![Box::new(Manifest::current(data)?)];
@@ -423,10 +430,7 @@ impl Engine for RocksDb {
         if self.is_full.load(Ordering::Relaxed) {
             self.is_full.store(false, Ordering::Relaxed);
         }
-        if let Some(synced) = synced {
-            self.dir.synced(synced);
-        }
-        Ok(())
+        synced.map_or(Ok(()), |synced| self.finish_sync(synced))
     }
 
     fn can_bulk_load(&self) -> bool {
@@ -488,8 +492,7 @@ impl Engine for RocksDb {
             // This also works while a failed compaction makes RocksDB refuse writes.
             db.flush_wal(true).map_err(EngineError::write)?;
         }
-        self.dir.synced(written);
-        Ok(())
+        self.finish_sync(written)
     }
 
     fn working_bytes(&self) -> u64 {

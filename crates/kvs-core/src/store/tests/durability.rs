@@ -10,6 +10,7 @@ use crate::env::Env;
 use crate::error::{DbaError, Outcome, Result};
 use crate::format::stored_key::RowKind;
 use crate::key::Key;
+use crate::store::sync_once::share_sync;
 use crate::store::{Durability, Store};
 
 async fn put(store: &Store, value: &str) -> Result<()> {
@@ -102,6 +103,39 @@ async fn always_syncs_before_it_answers() {
         assert_eq!(engine.counts().unsynced, 0);
     }
     assert_eq!(engine.counts().writes, 4);
+}
+
+#[tokio::test]
+async fn a_bulk_job_syncs_once_even_if_it_fails() {
+    let (engine, other_engine) = (Faulty::default(), Faulty::default());
+    let store = engine.store(Durability::default());
+    let other = other_engine.store(Durability::default());
+    let failed: Result<()> = store
+        .sync_once(async {
+            for value in ["one", "two", "three"] {
+                put(&store, value).await?;
+                put(&other, value).await?;
+            }
+            let store = store.clone();
+            let part = share_sync(async move { put(&store, "moved").await });
+            crate::env::spawn(part).await.unwrap()?;
+            assert_eq!((engine.counts().unsynced, other_engine.counts().unsynced), (4, 0));
+            Err(DbaError::Deadline { operation: "import" })
+        })
+        .await;
+    assert!(matches!(failed, Err(DbaError::Deadline { .. })), "{failed:?}");
+    assert_eq!((engine.counts().unsynced, engine.counts().syncs), (0, 1));
+    put(&store, "four").await.unwrap();
+    assert_eq!(engine.counts().unsynced, 0);
+}
+
+#[tokio::test]
+async fn a_bulk_job_fails_if_its_sync_does() {
+    let engine = Faulty::default();
+    let store = engine.store(Durability::Always);
+    engine.set(|counts| counts.fail_syncs = true);
+    let failed = store.sync_once(put(&store, "value")).await.unwrap_err();
+    assert_eq!(failed.outcome(), Outcome::Unknown);
 }
 
 #[tokio::test]

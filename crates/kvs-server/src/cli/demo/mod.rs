@@ -46,7 +46,7 @@ pub(crate) async fn run(args: DemoArgs, target: Target, out: &mut Output) -> Res
 
 /// Loads the matches and prints the example queries.
 async fn load_and_report(kvs: &Kvs, file: &Matches, query: &Query, out: &mut Output) -> Result {
-    let loaded = kvs_demo::load(kvs.entities(), file, out.is_json()).await?;
+    let loaded = kvs.sync_once(kvs_demo::load(kvs.entities(), file, out.is_json())).await?;
     #[cfg(feature = "search")]
     index::index(kvs, file, loaded.new_matches() > 0, out.is_json()).await?;
     kvs_demo::report(&loaded, query, kvs.entities(), out).await

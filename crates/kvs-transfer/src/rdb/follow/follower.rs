@@ -143,7 +143,7 @@ impl<'a> Follower<'a> {
         let loading = snapshot::with_epoch(lease, async |store: &Executor| {
             lease
                 .target
-                .retry(async || load(source, &plan, store, &progress, &mut stop).await)
+                .retry(async || load(source, &plan, (kvs, store), &progress, &mut stop).await)
                 .await
         });
         let keys = Box::pin(loading).await?;
