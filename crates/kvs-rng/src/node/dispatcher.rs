@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::{Mutex, Notify};
 
 use super::backup::Snapshots;
+use super::checkpoints::PeerCheckpoints;
 use super::cluster_keys::KeysInUse;
 use super::disk::DiskSupervisor;
 use super::freeze::Freeze;
@@ -30,6 +31,7 @@ pub(super) struct Dispatcher {
     pub(super) relay: OnceLock<Relay>,
     pub(super) replica: OnceLock<Replica>,
     pub(super) incarnations: OnceLock<Arc<PeerIncarnations>>,
+    pub(super) checkpoints: PeerCheckpoints,
     pub(super) bucket_stores: OnceLock<BucketStores>,
     pub(super) coordinator: OnceLock<Coordinator>,
     pub(super) logs: OnceLock<Logs>,

@@ -36,6 +36,7 @@ mod admission;
 mod backup;
 mod bootstrap;
 mod bucket_cleanup;
+mod checkpoints;
 mod clock_monitor;
 mod cluster_keys;
 mod config;

@@ -28,6 +28,7 @@ impl Service for Dispatcher {
             methods::DISK => started(&self.disk)?.handle(&body).await,
             methods::INTENTS => super::transactions::serve(self, &body).await,
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
+            methods::CHECKPOINT => self.checkpoints.serve(from.node, &body),
             methods::LAST_WRITE => {
                 let (replica, incarnations) =
                     (started(&self.replica)?, started(&self.incarnations)?);

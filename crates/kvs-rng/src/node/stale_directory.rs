@@ -5,7 +5,8 @@
 //! node accepts writes, it checks that it has those writes. Unreachable peers are retried until they answer.
 //!
 //! The request also announces the node's [incarnations](super::own_incarnations), and a peer rejects it if one is
-//! missing; see [`peer_incarnations`](super::peer_incarnations).
+//! missing; see [`peer_incarnations`](super::peer_incarnations). A second request compares
+//! [checkpoints](super::checkpoints).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,13 +17,14 @@ use kvs_core::internal::binary;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
+use super::checkpoints::Checkpoints;
 use super::link::PeerClient;
 use super::methods::{self, faults};
 use super::own_incarnations::OwnIncarnations;
 use super::peer_incarnations::PeerIncarnations;
 use crate::hash::Bucket;
 use crate::layout::{Layout, Member};
-use crate::replica::{LastWrite, Replica, ReplicaError};
+use crate::replica::{Condition, LastWrite, Replica, ReplicaError};
 use crate::transport::{CallError, Channel, Fault, Peer};
 
 /// The timeout for a request to a peer.
@@ -88,6 +90,7 @@ pub(super) struct StaleDirectoryCheck {
     replica: Replica,
     incarnations: Arc<PeerIncarnations>,
     own: OwnIncarnations,
+    checkpoints: Arc<Checkpoints>,
     pending: Vec<Member>,
 }
 
@@ -98,6 +101,7 @@ impl StaleDirectoryCheck {
         replica: &Replica,
         incarnations: &Arc<PeerIncarnations>,
         own: OwnIncarnations,
+        checkpoints: &Arc<Checkpoints>,
         layout: &Layout,
     ) -> Self {
         let others = layout.members().values().filter(|member| member.id != replica.node());
@@ -106,6 +110,7 @@ impl StaleDirectoryCheck {
             replica: replica.clone(),
             incarnations: incarnations.clone(),
             own,
+            checkpoints: checkpoints.clone(),
             pending: others.cloned().collect(),
         }
     }
@@ -127,20 +132,21 @@ impl StaleDirectoryCheck {
 
     async fn ask_one(&self, member: &Member) -> bool {
         let known = match self.last_write_at(member).await {
-            Ok(Some(known)) => known,
-            Ok(None) => return true,
+            Ok(known) => known,
             Err(error) => {
                 tracing::debug!(node = %member.id, %error, "could not ask a peer for this node's last write");
                 return false;
             }
         };
         // The replica logs and persists any loss that it detects. The store reports damage, and the repair fetches the bucket.
-        if let Err(error) = self.replica.check_last_write(&known).await
+        if let Some(known) = known
+            && let Err(error) = self.replica.check_last_write(&known).await
             && !matches!(&error, ReplicaError::Store(cause) if cause.is_damage())
         {
             tracing::error!(node = %self.replica.node(), of = %member.id, %error, "the stale-directory check failed");
         }
-        true
+        self.replica.condition() == Condition::OldFolder
+            || self.checkpoints.compare(&self.client, &self.replica, member).await.is_ok()
     }
 
     async fn last_write_at(&self, member: &Member) -> Result<Option<LastWrite>, String> {

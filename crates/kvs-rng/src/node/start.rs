@@ -27,6 +27,7 @@ use tokio::sync::watch;
 
 use super::address_change::{self, Announcement};
 use super::backup::{Registry, Snapshots};
+use super::checkpoints::Checkpoints;
 use super::clock_monitor::ClockMonitor;
 use super::config::{NodeConfig, READ_LEASE};
 use super::disk::{self, DiskSupervisor};
@@ -109,6 +110,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     config.env.clock = ring_clock.steady.clone();
     let hybrid = Arc::new(HybridClock::new(&config.env, AHEAD_MAX));
     disk::startup::prepare(store, &identity, stored_layout.as_ref()).await?;
+    let (checkpoints, store) = &Checkpoints::open(store, config.env.clock.now_ms()).await?;
     let replica =
         Replica::open(store, id, hybrid.clone(), config.boot_id.clone(), store.is_durable())
             .await?;
@@ -197,14 +199,16 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     );
     coordinator.limit_transfers(config.transfer_rate);
     let own = OwnIncarnations::begin(store, identity.incarnation, &config.env).await?;
-    let mut stale_check = layouts
-        .current()
-        .map(|layout| StaleDirectoryCheck::new(&client, &replica, &incarnations, own, &layout));
+    let mut stale_check = layouts.current().map(|layout| {
+        StaleDirectoryCheck::new(&client, &replica, &incarnations, own, checkpoints, &layout)
+    });
     if let Some(stale_check) = &mut stale_check {
         stale_check.ask().await;
     }
     background
         .extend(stale_check.map(|stale_check| Background::run(stale_check.ask_until_answered())));
+    let checkpointing = checkpoints.clone().run(client.clone(), replica.clone(), layouts.clone());
+    background.push(Background::run(checkpointing));
     let logs = open_logs(store, &config, &identity, &replica, peers, layouts.clone()).await?;
     logs.limit_transfers(config.transfer_rate);
     logs.limit_retention(config.log_retention);
@@ -416,6 +420,9 @@ async fn open_logs(
     let may_have_lost = !matches!(replica.condition(), Condition::Clean | Condition::CatchingUp);
     // The logs can't account for a loss that is detected after this point.
     let had_found = replica.has_found_loss();
+    if had_found {
+        Logs::lose_promises(store).await?;
+    }
     let is_sound = move || {
         replica.condition() != Condition::OldFolder && (had_found || !replica.has_found_loss())
     };

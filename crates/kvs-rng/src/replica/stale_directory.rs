@@ -60,6 +60,11 @@ impl Replica {
         Ok(self.inner().start.found_old_folder(reason).await?)
     }
 
+    /// Starts [recovering](super::Condition::Recovering), because the data directory lacks writes that were synced.
+    pub(crate) async fn found_rollback(&self) -> Result<(), ReplicaError> {
+        Ok(self.inner().start.found_rollback().await?)
+    }
+
     /// Checks that this node still has one of its own writes that a peer knows. If the write is beyond its counter, the
     /// data directory is a [stale copy](ReplicaError::OldFolder). If the write is merely missing, the node has lost
     /// data and starts [recovering](super::Condition::Recovering).

@@ -131,6 +131,8 @@ pub(super) struct Start {
     catching_up: AtomicBool,
     /// Whether recovery or catching up has finished in this run.
     recovered: AtomicBool,
+    /// Whether the run began with a recovery, which covers every earlier loss.
+    began_recovering: bool,
     /// Whether silent data loss was detected in this run.
     found_loss: AtomicBool,
     /// The buckets that have been repaired.
@@ -171,6 +173,7 @@ impl Start {
             recovering: AtomicBool::new(recovering),
             catching_up: AtomicBool::new(catching_up),
             recovered: AtomicBool::new(false),
+            began_recovering: recovering,
             found_loss: AtomicBool::new(false),
             repaired: Mutex::default(),
             resets: AtomicU64::new(0),
@@ -314,6 +317,27 @@ impl Start {
              each bucket is repaired from the other replicas before it serves reads"
         );
         let mut mark = self.mark.lock().await;
+        self.write(&mut mark, |mark| mark.recovering = true).await
+    }
+
+    /// Starts recovery because peers know that this node has synced more than its directory holds. Unlike
+    /// [`found_loss`](Self::found_loss), that can't be the result of a power failure, so catching up is not enough.
+    pub(super) async fn found_rollback(&self) -> Result<()> {
+        let mut mark = self.mark.lock().await;
+        if self.began_recovering {
+            return Ok(());
+        }
+        if !self.found_loss.swap(true, Ordering::AcqRel) {
+            tracing::error!(
+                node = %self.node,
+                "peers know that this node has synced writes that are missing here, so its data directory is an old \
+                 copy; each bucket is repaired from the other replicas before it serves reads"
+            );
+            let mut repaired = self.repaired.lock();
+            repaired.clear();
+            self.recovering.store(true, Ordering::Release);
+            self.resets.fetch_add(1, Ordering::AcqRel);
+        }
         self.write(&mut mark, |mark| mark.recovering = true).await
     }
 

@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use kvs_core::{Dba, Key};
+use kvs_core::{Dba, Key, RowKind};
 use kvs_rng::node::{Node, NodeError};
 use kvs_rng::replica::{Condition, ReplicaError};
 
@@ -82,6 +82,52 @@ async fn a_copy_from_the_same_run_is_repaired() {
     machines[2].assert_stores(0..KEYS, "new").await;
     assert_reads_at_once(&machines[0..=0], KEYS, "new").await;
     counts_for_entities(&mut machines).await;
+}
+
+/// Restarts a machine after a reboot, with a store that syncs every write. Returns whether its node has found writes missing.
+async fn reboot(machine: &mut Machine, boot_id: &str) -> bool {
+    machine.store = machine.store.synced();
+    machine.config.boot_id = Some(boot_id.to_owned());
+    machine.restart().await;
+    machine.node().ring().coordinator().replica().has_found_loss()
+}
+
+/// Adds to a counter until the last machine has told its peers of a new checkpoint. Returns the counter's value.
+async fn add_past_checkpoints(machines: &[Machine]) -> u64 {
+    let key = [&[RowKind::Meta as u8], b"node/checkpoint".as_slice()].concat();
+    let (mut checkpoints, mut sum) = (Vec::new(), 0);
+    until("checkpoints are made", async || {
+        sum = add(machines, "goals").await + 1;
+        checkpoints.push(machines[2].store.raw().get(key.clone()).await.unwrap());
+        checkpoints.dedup();
+        checkpoints.len() > 3
+    })
+    .await;
+    sum
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_a_node_that_syncs_every_write_is_not_taken_for_a_power_failure() {
+    let mut machines = cluster(3, (3, 2, 2)).await;
+    machines[2].stop().await;
+    reboot(&mut machines[2], "second boot").await;
+    all_up(&machines).await;
+    add_past_checkpoints(&machines).await;
+    machines[2].kill().await;
+    assert!(!reboot(&mut machines[2], "third boot").await, "a power failure loses nothing");
+    all_up(&machines).await;
+
+    let before = copy(&machines[2].store).await;
+    write_keys(&machines[0..=0], KEYS, "new").await;
+    let sum = add_past_checkpoints(&machines).await;
+    machines[2].kill().await;
+    machines[2].store = before;
+    reboot(&mut machines[2], "fourth boot").await;
+    let replica = machines[2].node().ring().coordinator().replica().clone();
+    until("the loss is found", async || replica.has_found_loss()).await;
+    machines[2].is(Condition::Clean).await;
+    machines[2].assert_stores(0..KEYS, "new").await;
+    assert_eq!(add(&machines, "goals").await, sum);
 }
 
 /// Checks that the last machine forms a majority with one other.

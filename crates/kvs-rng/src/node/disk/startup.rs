@@ -16,7 +16,7 @@ use crate::consensus;
 use crate::layout::Layout;
 use crate::log::Logs;
 use crate::node::identity::{self, Identity};
-use crate::node::{NodeError, idle_sync};
+use crate::node::{NodeError, checkpoints, idle_sync};
 use crate::replica::Replica;
 
 /// How often one start may [`rebuild`] the store. A bad disk can damage the new store too.
@@ -84,6 +84,7 @@ pub(in crate::node) async fn open(store: &Store) -> Result<(), NodeError> {
 async fn current_copy(store: &Store) -> Option<(VitalCopy, Option<Layout>)> {
     let mut copy = store.disk().vital_copy()?;
     copy.remove(&idle_sync::key());
+    copy.remove(&checkpoints::key());
     let copied = copy.to_store().await.ok()?;
     let starts =
         |read: Result<Option<Identity>, _>| read.ok().flatten().map_or(0, |it| it.incarnation.0);
