@@ -825,6 +825,7 @@ export interface components {
             import_entity: {
                 json: null;
                 query: {
+                    again: boolean;
                     allow_future: boolean;
                     append: boolean;
                     as: string;
@@ -843,6 +844,7 @@ export interface components {
                     period: string;
                     records: string;
                     replace: boolean;
+                    resume: boolean;
                     score: string;
                     skip_invalid: boolean;
                     tier: string;

@@ -115,6 +115,8 @@ pub(crate) fn routes() -> Vec<Route> {
                 Parameter::flag("force", "with `replace`: discards what others write during the import, instead of failing"),
                 Parameter::string("period", "with `replace`: a period of a board, open or closed; default: the first declared"),
                 Parameter::string("tier", "the column with the tiers of a league's members; the scores are then optional"),
+                Parameter::flag("again", "adds a file that was already imported a second time, with the mode add or as items without keys"),
+                Parameter::flag("resume", "resumes an interrupted import although items were removed since"),
             ])
             .example_url("/v1/import/scorers?as=leaderboard&member=player&score=goals")
             .example_body("player,goals\nann,3\nbob,5\n")
@@ -220,6 +222,8 @@ async fn import(
         replace: parameters.flag("replace")?,
         force: parameters.flag("force")?,
         period: parameters.parse("period")?,
+        again: parameters.flag("again")?,
+        resume: parameters.flag("resume")?,
         allow_future: parameters.flag("allow_future")?,
         read: read_options(&mut parameters).map_err(ApiError::bad_request)?,
         rows,

@@ -71,6 +71,7 @@ async fn writes_of_several_steps_are_applied_once() {
         ("post", import, "d", "member,score\nann,x\n", 400, "nothing was changed"),
         ("post", import, "d", "member,score\nann,2\nann,3\n", 200, r#""merged":1"#),
         ("post", import, "d", "member,score\nann,2\nann,3\n", 200, r#""merged":1"#),
+        ("post", import, "f", "member,score\nann,2\nann,3\n", 400, "was already imported"),
         ("get", "/v1/leaderboards/cup", "d", "", 200, r#""score":5.0"#),
     ] {
         expect(&at, (method, url, &key(text), body), status, expected).await;

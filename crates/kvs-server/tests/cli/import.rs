@@ -67,6 +67,18 @@ fn scores_are_added_or_the_best_is_kept() {
             assert_eq!(row["score"].as_f64(), Some(ann), "{kind} {mode}");
         }
     }
+    for kind in ["leaderboard", "board", "zset"] {
+        let adding = format!("import {kind} p.csv --mode add");
+        store.kvs(&adding).failed(1, "was already imported").failed(1, "--again");
+        store.kvs(&format!("{adding} --again")).done();
+        assert!(store.kvs(&format!("export {kind} --bare")).done().text().contains(":31"));
+    }
+    for kind in ["feed", "list", "stream"] {
+        let appending = format!("import {kind} v.csv --as {kind}");
+        store.write("v.csv", "value\na\nb\n");
+        store.kvs(&appending).done();
+        store.kvs(&appending).failed(1, "was already imported");
+    }
     store.kvs("import s p.csv --as set --mode add").failed(2, "the option `mode` does not apply");
 }
 

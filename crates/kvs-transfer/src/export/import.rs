@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs::board::{Mode, Period};
+use kvs::entities::Executor;
 use kvs::env::blocking;
 use kvs::{Kvs, Order, Outcome};
 use kvs_frontend::error::{Failure, Result};
@@ -16,6 +17,7 @@ use super::input::Input;
 use super::key_rights::KeyRights;
 use super::ranking::RankingColumns;
 use super::reader::{self, Records};
+use super::resume::{Receipt, Receipts};
 use super::row::Row;
 use super::types;
 use crate::columns::{ReadOptions, RowOptions};
@@ -54,6 +56,10 @@ pub struct ImportOptions {
     pub force: bool,
     /// The period of a board to replace, open or closed. The default is the board's first.
     pub period: Option<Period>,
+    /// Whether a file that was already imported is added again, with [`Mode::Add`] or as items without keys.
+    pub again: bool,
+    /// Whether an interrupted import of that kind continues although the entity has become shorter since.
+    pub resume: bool,
     /// Whether times in the future are accepted.
     pub allow_future: bool,
     /// How to read the numbers and dates of a file that is not an export.
@@ -96,6 +102,8 @@ pub fn is_export(source: &Source) -> bool {
 }
 
 /// Imports `source` into the entity `name`, creating it if necessary. `progress` counts the written records.
+///
+/// After an interruption, call it again with the same file and options. No record is then added twice.
 ///
 /// # Errors
 /// The message gives the position in the file, and says how many records were written.
@@ -174,7 +182,7 @@ pub(super) trait Importer: Clone + Send + Sync + 'static {
     /// Parses the next row. The validation pass uses a clone of the importer.
     fn parse(&mut self, row: Row) -> Result<Self::Item, String>;
 
-    /// Creates the entity, after the whole file was found valid.
+    /// Creates the entity, after the whole file was found valid. A resumed import skips this.
     async fn begin(&mut self) -> Result {
         Ok(())
     }
@@ -192,9 +200,18 @@ pub(super) trait Importer: Clone + Send + Sync + 'static {
         Ok(Vec::new())
     }
 
-    /// Returns whether importing the same file again adds nothing twice.
+    /// Returns whether writing the same items again adds nothing twice. If not, the import [keeps receipts](super::resume),
+    /// which needs the two methods below.
     fn is_repeatable(&self) -> bool {
         true
+    }
+
+    /// Makes all further calls to the entity `name` go through `entities`, which may be a transaction.
+    fn bind(&mut self, _entities: &Executor, _name: &str) {}
+
+    /// Returns the number of items in the entity.
+    async fn length(&self) -> Result<u64> {
+        Ok(0)
     }
 }
 
@@ -237,16 +254,27 @@ impl Job {
     /// Validates and writes all rows, and returns what became of them.
     pub(super) async fn run<I: Importer>(&mut self, mut importer: I) -> Result<Counts> {
         let (total, repeats, rows) = self.validate(importer.clone()).await?;
-        importer.begin().await?;
         let mut written = Written::default();
+        if !importer.is_repeatable() {
+            let (receipts, start) = Receipts::open(self, &importer, total).await?;
+            written = Written { receipt: start, receipts: Some(receipts) };
+        }
+        let done = written.receipt.rows;
+        match done {
+            0 => importer.begin().await?,
+            _ => self.input.notes.push(format!(
+                "resumed after the first {done} of {total} records, which an earlier import had added"
+            )),
+        }
+        let rows = Box::new(rows.skip(usize::try_from(done).unwrap_or(usize::MAX)));
         match write_all(&mut importer, rows, &mut written, &self.progress).await {
             Ok(notes) => self.input.notes.extend(notes),
             Err((position, failure)) => {
-                let is_repeatable = importer.is_repeatable();
-                return Err(self.stopped(position, failure, written.rows, total, is_repeatable));
+                let (written, is_repeatable) = (written.receipt.rows, importer.is_repeatable());
+                return Err(self.stopped(position, failure, written, total, is_repeatable));
             }
         }
-        let added = written.added.min(total - repeats.count());
+        let added = written.receipt.added.min(total - repeats.count());
         self.note_repeats::<I>(importer.on_repeat(), &repeats, total, total - added);
         Ok(Counts::new(total, added, importer.on_repeat()))
     }
@@ -299,7 +327,9 @@ impl Job {
         let maybe = if is_unknown { ", and possibly some that follow" } else { "" };
         let advice = match is_repeatable {
             true => "it is safe to import the file again",
-            false => "importing the whole file again would add them twice",
+            false => {
+                "import the same file again to resume, or remove those records from a file that you correct"
+            }
         };
         let what = format!(
             "{problem}; the first {written} of {total} records were imported{maybe}; {advice}"
@@ -368,18 +398,30 @@ pub(super) fn parse<I: Importer>(
     Ok((position, item))
 }
 
-/// The rows that were written, and the new items among them.
+/// What an import has written.
 #[derive(Default)]
 struct Written {
-    rows: u64,
-    added: u64,
+    receipt: Receipt,
+    /// `None` if the import can simply be repeated.
+    receipts: Option<Receipts>,
+}
+
+impl Written {
+    /// Writes the next items, and counts them.
+    async fn add<I: Importer>(&mut self, importer: &mut I, items: &[I::Item]) -> Result {
+        self.receipt = match &mut self.receipts {
+            Some(receipts) => receipts.write(importer, items, self.receipt).await?,
+            None => self.receipt.plus(items.len(), importer.write(items).await?),
+        };
+        Ok(())
+    }
 }
 
 /// Writes all rows, and counts them in `written`. An error comes with the position of the first row that may be missing.
 async fn write_all<I: Importer>(
     importer: &mut I,
     mut rows: Records,
-    Written { rows: written, added }: &mut Written,
+    written: &mut Written,
     progress: &Progress,
 ) -> Result<Vec<String>, (Option<Position>, Failure)> {
     loop {
@@ -396,24 +438,21 @@ async fn write_all<I: Importer>(
             (items.chunk_by(I::can_batch).collect(), positions.iter());
         for run in runs {
             let positions: Vec<_> = positions.by_ref().take(run.len()).copied().collect();
-            match importer.write(run).await {
-                Ok(new) => (*written, *added) = (*written + run.len() as u64, *added + new),
+            match written.add(importer, run).await {
+                Ok(()) => {}
                 // Find the row that was refused. This also splits a batch that is too large.
                 Err(failure)
                     if failure.outcome() == Outcome::NotApplied && !failure.is_retryable() =>
                 {
                     for (position, item) in positions.into_iter().zip(run.chunks(1)) {
-                        *added += importer
-                            .write(item)
-                            .await
-                            .map_err(|failure| (Some(position), failure))?;
-                        *written += 1;
+                        let added = written.add(importer, item).await;
+                        added.map_err(|failure| (Some(position), failure))?;
                     }
                 }
                 Err(failure) => return Err((positions.first().copied(), failure)),
             }
         }
-        progress.report(Update::Position(*written));
+        progress.report(Update::Position(written.receipt.rows));
     }
 }
 

@@ -26,6 +26,7 @@
 // - `columns` and `cell`: rows as CSV.
 // - `import`: validates a file, then writes it in batches. `input`: an export or any other file, as rows.
 // - `replace`: replaces a whole ranking with a file. `ranking`: finds the rows without a member or a score.
+// - `resume`: keeps an import from adding the same rows twice.
 // - `future`: refuses times that haven't come yet.
 // - `key_rights`: what a restricted user may do with the other keys that an entity refers to.
 
@@ -39,6 +40,7 @@ mod key_rights;
 mod ranking;
 mod reader;
 mod replace;
+mod resume;
 mod row;
 #[cfg(test)]
 mod tests;

@@ -46,7 +46,8 @@ pub(crate) struct ExportArgs {
 /// The file to import, and how to read one that is not an export.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("of_records").multiple(true).requires("path").args([
-    "kind", "member", "score", "key", "value", "time", "tier", "append", "mode", "allow_future",
+    "kind", "member", "score", "key", "value", "time", "tier", "append", "mode", "again", "resume",
+    "allow_future",
     "types", "date_order", "decimal", "durations", "skip_invalid", "nulls", "records",
 ]))]
 pub(crate) struct ImportArgs {
@@ -85,6 +86,13 @@ pub(crate) struct ImportArgs {
     /// one) [default: set]
     #[arg(long)]
     pub(crate) mode: Option<Mode>,
+    /// Add a file that was already imported a second time, with --mode add or as items without keys. An interrupted
+    /// import resumes with or without this flag, unless items were removed since
+    #[arg(long)]
+    pub(crate) again: bool,
+    /// Resume an interrupted import although items were removed since, e.g. by a queue's consumers
+    #[arg(long, conflicts_with = "again")]
+    pub(crate) resume: bool,
     /// With --replace: the period of the board to replace, open or closed [default: the first declared period]
     #[arg(long, requires_all = ["replace", "path"])]
     pub(crate) period: Option<Period>,

@@ -139,6 +139,8 @@ pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) 
         replace: args.rdb.replace,
         force: args.force,
         period: args.period,
+        again: args.again,
+        resume: args.resume,
         allow_future: args.allow_future,
         read,
         rows,

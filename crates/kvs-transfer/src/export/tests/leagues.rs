@@ -121,7 +121,8 @@ async fn tiers_are_imported_with_or_without_scores() {
     let overflow = format!("member,division,score\nann,3,{}\n", i64::MAX);
     let adding = ImportOptions { mode: Some(Mode::Add), ..with_tier() };
     let error = read(&kvs, "b", &overflow, adding).await.unwrap_err().to_string();
-    assert!(error.contains("line 2") && error.contains("tier is set"), "{error}");
+    assert!(error.contains("line 2") && error.contains("no record was imported"), "{error}");
+    assert_eq!(board.cohort("ann").await.unwrap().tier, 2);
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Round trips through both formats, and imports of ordinary and malformed files.
 
 mod leagues;
+mod resume;
 
 use std::time::Duration;
 
@@ -300,7 +301,7 @@ async fn redis_lists_and_sets_keep_their_bytes() {
         let (text, copy) = (write(&kvs, &all("l"), format).await, Kvs::memory());
         read(&copy, "l", &text, ImportOptions::default()).await.unwrap();
         assert!(read(&copy, "l", &text, ImportOptions::default()).await.is_err());
-        let append = ImportOptions { append: true, ..ImportOptions::default() };
+        let append = ImportOptions { append: true, again: true, ..ImportOptions::default() };
         read(&copy, "l", &text, append).await.unwrap();
         let elements = copy.list::<Vec<u8>>("l").range(0, -1).await.unwrap();
         assert_eq!(elements, [bytes.clone(), bytes.clone()].concat());

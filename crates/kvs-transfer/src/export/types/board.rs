@@ -8,6 +8,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::board::{
     self, Column, ColumnType, Direction, Mode, Number, Period, PeriodInfo, Rules, Submission, Ties,
 };
+use kvs::entities::Executor;
 use kvs::internal::{LeagueHistory, Placement, Restored};
 use kvs::{Board, BoardError, BoxStream, Kvs, Order, OrderedBytes};
 use kvs_frontend::error::{Failure, Result};
@@ -455,6 +456,15 @@ impl Importer for Entries {
 
     fn is_repeatable(&self) -> bool {
         self.mode != Mode::Add
+    }
+
+    fn bind(&mut self, entities: &Executor, name: &str) {
+        self.board = self.values.typed(entities).existing_board(name);
+    }
+
+    async fn length(&self) -> Result<u64> {
+        let periods = self.board.info().await?.map(|info| info.periods).unwrap_or_default();
+        Ok(periods.iter().map(|period| period.members).sum())
     }
 }
 

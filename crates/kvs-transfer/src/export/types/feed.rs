@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt};
+use kvs::entities::Executor;
 use kvs::{Added, DateOrder, Eid, Feed, FeedItem, FeedRange, Kvs, Raw, Retention};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::time::Time;
@@ -316,6 +317,14 @@ impl Importer for Append {
 
     fn is_repeatable(&self) -> bool {
         !self.is_key_optional
+    }
+
+    fn bind(&mut self, entities: &Executor, name: &str) {
+        self.feed = self.values.typed(entities).feed(name);
+    }
+
+    async fn length(&self) -> Result<u64> {
+        Ok(self.feed.len().await?)
     }
 }
 

@@ -1,8 +1,9 @@
 //! Redis lists: `value`, from the front.
 
 use async_trait::async_trait;
+use kvs::entities::Executor;
 use kvs::{End, Kvs, List};
-use kvs_frontend::error::Result;
+use kvs_frontend::error::{Failure, Result};
 use serde_json::Value;
 
 use super::{DataType, Export, Selection};
@@ -33,12 +34,12 @@ impl DataType for Lists {
     async fn import(&self, job: &mut Job) -> Result<Counts> {
         let [value] = job.input.columns([Role::VALUE], &job.options)?;
         let list = job.kvs.list::<Vec<u8>>(&*job.name);
-        if !job.options.append && !list.is_empty().await? {
-            let name = &job.name;
+        let name = &job.name;
+        let refusal = (!job.options.append).then(|| {
             let problem = format!("the list {name:?} exists; the option `append` adds to its end");
-            return Err(job.input.refused(problem));
-        }
-        job.run(Elements { list, value }).await
+            job.input.refused(problem).to_string()
+        });
+        job.run(Elements { list, value, refusal }).await
     }
 }
 
@@ -46,6 +47,8 @@ impl DataType for Lists {
 struct Elements {
     list: List<Vec<u8>>,
     value: String,
+    /// The error if the list exists, unless the import may append to it.
+    refusal: Option<String>,
 }
 
 #[async_trait]
@@ -60,6 +63,13 @@ impl Importer for Elements {
         row.required_bytes(&self.value)
     }
 
+    async fn begin(&mut self) -> Result {
+        match self.refusal.take() {
+            Some(refusal) if !self.list.is_empty().await? => Err(Failure::Refused(refusal)),
+            _ => Ok(()),
+        }
+    }
+
     async fn write(&mut self, items: &[Self::Item]) -> Result<u64> {
         self.list.push_all(End::Back, items.to_vec()).await?;
         Ok(items.len() as u64)
@@ -67,5 +77,13 @@ impl Importer for Elements {
 
     fn is_repeatable(&self) -> bool {
         false
+    }
+
+    fn bind(&mut self, entities: &Executor, name: &str) {
+        self.list = entities.list(name);
+    }
+
+    async fn length(&self) -> Result<u64> {
+        Ok(self.list.len().await?)
     }
 }

@@ -81,6 +81,12 @@ impl Scores {
         Ok(stored)
     }
 
+    /// Combines the scores with the stored ones in the transaction `step`, and returns the number of new members.
+    async fn merge_all(&self, step: &Executor, items: &[Item]) -> Result<u64> {
+        let stored = self.stored(step, items).await?;
+        self.set_all(step, merge(self.mode, items, stored)).await
+    }
+
     /// Sets the scores, and returns the number of new members.
     async fn set_all(&self, entities: &Executor, items: Vec<Item>) -> Result<u64> {
         let Kind::Leaderboard(values) = &self.kind else {
@@ -143,17 +149,31 @@ impl Importer for Scores {
         if this.mode == Mode::Set {
             return this.set_all(&this.entities, items.to_vec()).await;
         }
+        if !this.is_repeatable() {
+            // The importer is bound to the transaction that stores the receipt.
+            return this.merge_all(&this.entities, items).await;
+        }
         let (options, env) = (CallOptions::default(), Env::system());
         let merged =
             this.entities.transact([this.name.clone()], &options, &env, |step| async move {
-                let stored = this.stored(&step, items).await?;
-                this.set_all(&step, merge(this.mode, items, stored)).await
+                this.merge_all(&step, items).await
             });
         merged.await
     }
 
     fn is_repeatable(&self) -> bool {
         self.mode != Mode::Add
+    }
+
+    fn bind(&mut self, entities: &Executor, _: &str) {
+        self.entities = entities.clone();
+    }
+
+    async fn length(&self) -> Result<u64> {
+        let Kind::Leaderboard(values) = &self.kind else {
+            return Ok(self.entities.zset::<Vec<u8>>(&*self.name).len().await?);
+        };
+        Ok(values.typed(&self.entities).leaderboard::<OrderedBytes>(&*self.name).len().await?)
     }
 }
 

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kvs::collections::stream::{PendingEntry, StreamEntry, StreamId, StreamItem};
-use kvs::entities::Bytes;
+use kvs::entities::{Bytes, Executor};
 use kvs::{DbaError, Kvs, XStream};
 use kvs_frontend::error::Result;
 use serde::de::DeserializeOwned;
@@ -262,5 +262,13 @@ impl Importer for Append {
 
     fn is_repeatable(&self) -> bool {
         false
+    }
+
+    fn bind(&mut self, entities: &Executor, name: &str) {
+        self.stream = entities.stream(name);
+    }
+
+    async fn length(&self) -> Result<u64> {
+        Ok(self.stream.len().await?)
     }
 }

@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use kvs::board::{self, ENTRIES_MAX, Rules};
+use kvs::entities::Executor;
 use kvs::{Board, OrderedBytes, Outcome};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::one_line;
@@ -166,8 +167,10 @@ impl<I: Importer<Item: Clone>> Importer for TiersAndScores<I> {
     async fn write(&mut self, items: &[Self::Item]) -> Result<u64> {
         let (tiers, scores): (Vec<_>, Vec<_>) = items.iter().cloned().unzip();
         self.tiers.write(&tiers).await?;
+        // Otherwise both are in the transaction that stores the receipt.
+        let keeps_tiers = self.is_repeatable();
         self.scores.write(&scores).await.map_err(|failure| {
-            if failure.outcome() != Outcome::NotApplied || failure.is_retryable() {
+            if !keeps_tiers || failure.outcome() != Outcome::NotApplied || failure.is_retryable() {
                 return failure;
             }
             let problem = one_line(&failure);
@@ -183,5 +186,14 @@ impl<I: Importer<Item: Clone>> Importer for TiersAndScores<I> {
 
     fn is_repeatable(&self) -> bool {
         self.scores.is_repeatable()
+    }
+
+    fn bind(&mut self, entities: &Executor, name: &str) {
+        self.tiers.board = self.tiers.values.typed(entities).existing_board(name);
+        self.scores.bind(entities, name);
+    }
+
+    async fn length(&self) -> Result<u64> {
+        self.scores.length().await
     }
 }

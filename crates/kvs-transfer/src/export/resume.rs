@@ -1,0 +1,175 @@
+//! Keeps an import from adding a file's rows twice.
+//!
+//! Adding to scores, or appending without keys, can't be repeated. So each batch of such an import is a transaction that also
+//! stores a [`Receipt`] in the entity, under an idempotency key with the file's digest. The next import of that file continues
+//! after the receipt's rows. Receipts expire after 30 days.
+//!
+//! A receipt outlasts the deletion of its entity, as idempotency keys do. So it also has the entity's length, which shows whether
+//! the imported rows may have been removed since.
+
+use std::collections::BTreeSet;
+use std::io::BufRead;
+
+use kvs::entities::{Executor, IdempotentRequest};
+use kvs::env::blocking;
+use kvs::{IdempotencyKey, Kvs, Value};
+use kvs_frontend::error::{Failure, Result};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::Xxh3;
+
+use super::import::{Importer, Job};
+use crate::records::Source;
+
+/// How far the import of a file has got.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Receipt {
+    /// The rows that were written, and the new items among them.
+    pub(super) rows: u64,
+    pub(super) added: u64,
+    /// The entity's length after the last of them. It is 0 if the import stores no receipts.
+    length: u64,
+}
+
+impl Receipt {
+    /// Returns the receipt after further `rows`, of which `added` were new.
+    pub(super) fn plus(self, rows: usize, added: u64) -> Self {
+        Self { rows: self.rows + rows as u64, added: self.added + added, ..self }
+    }
+}
+
+/// Reads and stores the receipt of one file in one entity.
+pub(super) struct Receipts {
+    kvs: Kvs,
+    name: String,
+    request: IdempotentRequest,
+    /// What the entity holds, unless another import has changed it.
+    stored: Option<Receipt>,
+}
+
+impl Receipts {
+    /// Looks for an earlier import of the job's file, which has `total` rows. Returns the receipt to continue from.
+    pub(super) async fn open(
+        job: &Job,
+        importer: &impl Importer,
+        total: u64,
+    ) -> Result<(Self, Receipt)> {
+        let (source, reading) = (job.input.source.clone(), reading(job, importer, total));
+        let digest = blocking(move || digest(&source, &reading)).await;
+        let digest = digest.map_err(|error| Failure::input(job.input.source.name(), error))?;
+        let key = IdempotencyKey::new(format!("import/{digest:032x}"))?;
+        let request = key.with_window(IdempotencyKey::WINDOW_MAX)?.request(b"");
+        let mut this = Self { kvs: job.kvs.clone(), name: job.name.clone(), request, stored: None };
+        this.stored = this.read(job.kvs.entities()).await?;
+        let start = match this.stored {
+            Some(earlier) => start(job, earlier, total, importer.length().await?)?,
+            None => Receipt::default(),
+        };
+        Ok((this, start))
+    }
+
+    /// Writes `items`, which follow those of `before`, and their receipt in one transaction. Returns that receipt.
+    pub(super) async fn write<I: Importer>(
+        &mut self,
+        importer: &mut I,
+        items: &[I::Item],
+        before: Receipt,
+    ) -> Result<Receipt> {
+        let (this, original) = (&*self, &*importer);
+        let attempts = this.kvs.transact(this.names(), |step| async move {
+            if this.read(&step).await? != this.stored {
+                return Err(Failure::Refused("another import of this file is running".to_owned()));
+            }
+            // An attempt may be discarded, so it must not change the importer's counts.
+            let mut importer = original.clone();
+            importer.bind(&step, &this.name);
+            let added = importer.write(items).await?;
+            let length = importer.length().await?;
+            let receipt = Receipt { length, ..before.plus(items.len(), added) };
+            step.store_reply(&this.names(), &this.request, receipt.to_bytes()?).await?;
+            Ok::<_, Failure>((importer, receipt))
+        });
+        let (written, receipt) = Box::pin(attempts).await?;
+        *importer = written;
+        importer.bind(self.kvs.entities(), &self.name);
+        self.stored = Some(receipt);
+        Ok(receipt)
+    }
+
+    async fn read(&self, entities: &Executor) -> Result<Option<Receipt>> {
+        let reply = entities.stored_reply(&self.names(), &self.request).await?;
+        Ok(reply.map(|bytes| Receipt::from_bytes(&bytes)).transpose()?)
+    }
+
+    fn names(&self) -> BTreeSet<Vec<u8>> {
+        BTreeSet::from([self.name.clone().into_bytes()])
+    }
+}
+
+/// Decides where to start after an `earlier` import of the same file, into an entity that now has this `length`.
+fn start(job: &Job, earlier: Receipt, total: u64, length: u64) -> Result<Receipt> {
+    let (name, rows, options) = (&job.name, earlier.rows, &job.options);
+    if rows >= total {
+        return match options.again || length == 0 {
+            true => Ok(Receipt::default()),
+            false => Err(job.input.refused(format!(
+                "this file was already imported into {name:?}; to add its records a second time, pass --again"
+            ))),
+        };
+    }
+    // `again` doesn't restart an intact import, so that repeating an interrupted command is always safe.
+    if length >= earlier.length || options.resume {
+        return Ok(earlier);
+    }
+    if options.again {
+        return Ok(Receipt::default());
+    }
+    Err(job.input.refused(format!(
+        "an earlier import added the first {rows} of its {total} records, but {name:?} has become shorter since; \
+         pass --resume to add the rest, or --again to add all of them"
+    )))
+}
+
+/// Describes which parts of the file are imported. The same file with other columns is another import.
+fn reading(job: &Job, importer: &impl Importer, total: u64) -> String {
+    let columns: Vec<String> = match importer.ranking() {
+        Some(ranking) => [ranking.member].into_iter().chain(ranking.scores).collect(),
+        None => {
+            let named = job.options.columns().into_iter().flat_map(|(option, columns)| {
+                // Naming the default column changes nothing.
+                let others = columns.iter().filter(move |it| !it.eq_ignore_ascii_case(option));
+                others.map(move |column| format!("{option}={column}"))
+            });
+            named.collect()
+        }
+    };
+    let path = job.options.read.records.as_deref().unwrap_or_default();
+    format!("{total}\n{path}\n{}\n", columns.join("\n").to_lowercase())
+}
+
+fn digest(source: &Source, reading: &str) -> std::io::Result<u128> {
+    let (mut hasher, mut text) = (Xxh3::new(), source.reader());
+    hasher.update(reading.as_bytes());
+    loop {
+        let bytes = text.fill_buf()?;
+        let length = bytes.len();
+        if length == 0 {
+            return Ok(hasher.digest128());
+        }
+        hasher.update(bytes);
+        text.consume(length);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_format_is_stable() {
+        let receipt = Receipt { rows: 300, added: 2, length: 7 };
+        assert_eq!(receipt.to_bytes().unwrap(), [1, 1, 0xAC, 0x02, 2, 7]);
+        let source = Source::spool("file", b"value\na\n".as_slice()).unwrap();
+        let expected = xxhash_rust::xxh3::xxh3_128(b"1\n\n\nvalue\na\n");
+        assert_eq!(digest(&source, "1\n\n\n").unwrap(), expected);
+    }
+}
