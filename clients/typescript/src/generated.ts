@@ -837,6 +837,7 @@ export interface components {
                     durations: "m:s" | "h:m";
                     force: boolean;
                     key: string;
+                    longest_wins: boolean;
                     member: string;
                     /** @enum {string} */
                     mode: "set" | "add" | "best";
@@ -849,6 +850,8 @@ export interface components {
                     skip_invalid: boolean;
                     tier: string;
                     time: string;
+                    /** @enum {string} */
+                    totals: "skip" | "keep";
                     type: string[];
                     value: string;
                 };

@@ -58,13 +58,14 @@ impl Documents {
         let (name, key) = (source.name().to_owned(), known.key.clone());
         let refused = |problem| Failure::Refused(format!("{name}: {problem}"));
         let spec = Keyed::new(&key).at(options.records.clone());
-        let mut file = spec.open(source).map_err(refused)?;
+        let mut file =
+            spec.open(source).and_then(|it| it.with_totals(rows.totals)).map_err(refused)?;
         let mut survey = Survey::new(known, options, file.delimiter()).with_rows(rows);
         let (mut count, mut totals, mut renamed) = (0, Totals::default(), BTreeSet::new());
         for record in file.records() {
             let mut record = record.map_err(refused)?;
             renamed.extend(respell_key(&mut record.fields, &key).into_iter().cloned());
-            totals.add(record.position, record.fields.values().filter_map(Value::as_str));
+            totals.add_record(&record);
             survey.add(record);
             count += 1;
         }
@@ -74,7 +75,7 @@ impl Documents {
                 "the file spells the key field {name:?} in another case; it is stored as {name:?}"
             )
         }));
-        notes.extend(totals.note());
+        totals.check(rows.totals).map_err(|problem| refused(problem + UNCHANGED))?;
         let plan = survey.finish(&mut notes).map_err(|problem| refused(problem + UNCHANGED))?;
         Ok(Self {
             name,

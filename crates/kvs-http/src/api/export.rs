@@ -117,6 +117,8 @@ pub(crate) fn routes() -> Vec<Route> {
                 Parameter::string("tier", "the column with the tiers of a league's members; the scores are then optional"),
                 Parameter::flag("again", "adds a file that was already imported a second time, with the mode add or as items without keys"),
                 Parameter::flag("resume", "resumes an interrupted import although items were removed since"),
+                Parameter::string("totals", "what to do with a row such as a spreadsheet's Total").one_of(&["skip", "keep"]),
+                Parameter::flag("longest_wins", "accepts durations in a ranking whose highest score wins"),
             ])
             .example_url("/v1/import/scorers?as=leaderboard&member=player&score=goals")
             .example_body("player,goals\nann,3\nbob,5\n")
@@ -209,6 +211,7 @@ async fn import(
     let mut rows = RowOptions::default();
     rows.durations = parameters.parse("durations")?;
     rows.skip_invalid = parameters.flag("skip_invalid")?;
+    rows.totals = parameters.parse("totals")?;
     let options = ImportOptions {
         kind: parameters.take("as"),
         member: parameters.take("member"),
@@ -224,6 +227,7 @@ async fn import(
         period: parameters.parse("period")?,
         again: parameters.flag("again")?,
         resume: parameters.flag("resume")?,
+        longest_wins: parameters.flag("longest_wins")?,
         allow_future: parameters.flag("allow_future")?,
         read: read_options(&mut parameters).map_err(ApiError::bad_request)?,
         rows,

@@ -46,8 +46,10 @@ fn an_index_reports_replaced_documents_and_totals() {
     let store = Store::new();
     store.write("p.csv", format!("{POINTS}9,Total,15\n"));
     store.kvs("index create i --text member").done();
+    store.kvs("index put i p.csv --key ID").failed(1, "looks like the total");
     for replaced in [1, 4] {
-        let put = store.kvs("index put i p.csv --key ID --json").noted("looks like the total");
+        let put =
+            store.kvs("index put i p.csv --key ID --totals keep --json").noted("are replaced");
         assert_eq!(put.json(), [json!({ "documents": 4, "replaced": replaced })]);
     }
 }
@@ -83,11 +85,17 @@ fn scores_are_added_or_the_best_is_kept() {
 }
 
 #[test]
-fn a_row_of_totals_gets_a_warning() {
+fn the_user_decides_on_a_row_of_totals() {
     let store = Store::new();
     store.write("p.csv", "member,score\nann,9\nbob,4\nTotal,13\n");
-    for options in ["l p.csv --as leaderboard", "t p.csv --as table --key member"] {
-        store.kvs(&format!("import {options}")).noted("line 4: \"Total\" looks like the total");
+    for (name, options) in [("l", "--as leaderboard"), ("t", "--as table --key member")] {
+        let import = format!("import {name} p.csv {options}");
+        let refused = store.kvs(&import).failed(1, "line 4: \"Total\" looks like the total");
+        refused.failed(1, "--totals skip or --totals keep; nothing was changed");
+        for (choice, rows) in [("skip", 2), ("keep", 3)] {
+            assert_eq!(store.kvs(&format!("{import} --totals {choice}")).code, 0);
+            assert_eq!(store.kvs(&format!("export {name} --bare")).done().json().len(), rows);
+        }
     }
 }
 

@@ -44,7 +44,7 @@ fn durations_become_seconds_and_invalid_rows_are_counted() {
 #[test]
 fn a_result_is_neither_guessed_nor_skipped() {
     let store = with_board();
-    store.kvs("board declare whole --columns time").done();
+    store.kvs("board declare whole --columns time:i64:low").done();
     for (board, [ann, bob], problem) in [
         (
             "race",
@@ -93,7 +93,7 @@ fn a_table_remembers_a_column_of_durations() {
 }
 
 #[test]
-fn every_destination_takes_the_decimal_mark_from_the_other_columns() {
+fn only_a_converted_column_proves_an_unusual_decimal_mark() {
     for (other, is_number) in [("188.4", true), ("1:41.207", false)] {
         let store = with_board();
         store.write("f", format!("member;time;other\nann;28.514;{other}\n"));
@@ -104,10 +104,13 @@ fn every_destination_takes_the_decimal_mark_from_the_other_columns() {
             ("t", "--as table --key member"),
             ("e", "--as feed --key other"),
         ] {
-            let imported = store.kvs(&format!("import {name} f {options}"));
+            let mut import = format!("import {name} f {options}");
             // Only the table converts the other column.
-            let is_guess = !is_number || name != "t";
-            assert_eq!(imported.err.contains("is ambiguous"), is_guess, "{imported:?}");
+            if !is_number || name != "t" {
+                store.kvs(&import).failed(1, "is ambiguous");
+                import += " --decimal point";
+            }
+            assert_eq!(store.kvs(&import).code, 0, "{import}");
             let exported = store.kvs(&format!("export {name} --bare")).done();
             assert!(exported.text().contains(":28.514"), "{name}: {}", exported.text());
         }
@@ -115,18 +118,22 @@ fn every_destination_takes_the_decimal_mark_from_the_other_columns() {
 }
 
 #[test]
-fn an_unconverted_column_never_silently_overrides_the_usual_decimal_mark() {
-    for (file, score, warns) in [
+fn an_unconverted_column_only_confirms_the_usual_decimal_mark() {
+    for (file, score, is_ambiguous) in [
         ("member,score,ids\nann,\"12,500\",\"1,2\"\n", 12_500.0, true),
         ("member\tscore\tids\nann\t12,500\t1,2\n", 12_500.0, true),
         (r#"[{"member":"ann","score":"12,500","ids":"1,2"}]"#, 12_500.0, true),
         ("member;score;speed\nann;12.500;1.2\n", 12.5, true),
         ("member,score,speed\nann,12.500,1.2\n", 12.5, false),
+        ("member,score,lap\nann,12.500,1:41.207\n", 12.5, false),
     ] {
         let store = Store::new();
         store.write("f", file);
         let imported = store.kvs("import z f --as zset");
-        assert_eq!(imported.err.contains("is ambiguous"), warns, "{file}: {imported:?}");
+        if is_ambiguous {
+            imported.failed(1, "is ambiguous");
+            store.kvs("import z f --as zset --decimal point").done();
+        }
         assert_eq!(store.kvs("export z --bare").json()[0]["score"], score, "{file}");
     }
 }
@@ -170,11 +177,11 @@ fn skipped_rows_decide_no_type() {
 }
 
 #[test]
-fn an_import_warns_if_the_longest_time_wins() {
+fn the_longest_time_wins_only_on_request() {
     let store = with_board();
     store.kvs("board declare high --columns time:f64").done();
     store.write("f", "member,score\nann,1:23.456\nbob,1:25.003\n");
-    for (arguments, warns) in [
+    for (arguments, stops) in [
         ("l f --as leaderboard", true),
         ("l f --replace", true),
         ("high f", true),
@@ -182,13 +189,17 @@ fn an_import_warns_if_the_longest_time_wins() {
         ("z f --as zset", false),
         ("z f --mode best", true),
     ] {
-        let imported = store.kvs(&format!("import {arguments}")).noted("stored as seconds");
-        assert_eq!(imported.err.contains("time:f64:low"), warns, "{arguments}: {imported:?}");
+        let mut import = format!("import {arguments}");
+        if stops {
+            store.kvs(&import).failed(1, "--longest-wins").failed(1, "time:f64:low");
+            import += " --longest-wins";
+        }
+        store.kvs(&import).noted("stored as seconds");
     }
 }
 
 #[test]
-fn gaps_without_a_colon_get_a_warning() {
+fn gaps_without_a_colon_stop_a_ranking() {
     let store = with_board();
     let json = r#"[{"member":"ann","time":58.12}, {"member":"bob","time":"+2.45"}]"#;
     for (file, warns) in [
@@ -198,10 +209,14 @@ fn gaps_without_a_colon_get_a_warning() {
         ("member,time\nann,1.5\nbob,+2.45\ncy,-3\n", false),
     ] {
         store.write("f", file);
-        for command in ["import race f", "import t f --as table --key member"] {
+        for (command, code) in [
+            ("import race f", i32::from(warns)),
+            ("import race f --type time=number", 0),
+            ("import t f --as table --key member", 0),
+        ] {
             let imported = store.kvs(command);
             let found = (imported.code, imported.err.contains("looks like a gap"));
-            assert_eq!(found, (0, warns), "{file}: {imported:?}");
+            assert_eq!(found, (code, warns), "{file}: {imported:?}");
         }
     }
     store.write("f", json.replace("+2.45", "+1:02.3"));

@@ -2,14 +2,12 @@
 //!
 //! A declared type comes first, then the type that the table remembers, then the narrowest type that fits all values.
 //! The notation (decimal mark, date order) comes from an option, else from the column's own values, else from the
-//! file's other columns, else from the table. If none of these decides, a note names the guess. The guessed decimal mark
-//! is that of the file's durations, or else the usual one for its delimiter. A column that isn't converted can confirm
-//! the usual mark or make the point the guess, but proves nothing against the usual mark.
+//! file's other columns, else from the table. If none of these decides and a value has two readings, the import stops.
+//! Durations, and columns that aren't converted, can only confirm the usual decimal mark of the file's delimiter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvs::{Column, ColumnType, DateOrder, DecimalMark};
-use kvs_frontend::parse::date;
 use kvs_frontend::parse::date::ORDERS;
 use serde_json::{Map, Value};
 
@@ -19,7 +17,7 @@ use super::skip_rule::SkipRule;
 use super::untyped::Untyped;
 use super::{convert, described, example, is_declared_numeric, is_marker, number, visit};
 use crate::invalid::InvalidRow;
-use crate::records::{Position, Record};
+use crate::records::{Position, Record, TotalRows};
 
 /// The maximum number of columns whose types are inferred. Further ones keep their values as they are.
 const INFERRED_MAX: usize = 20_000;
@@ -47,6 +45,8 @@ pub struct RowOptions {
     pub durations: Option<DurationUnits>,
     /// Whether to skip and count the rows that lack a member, a score or a key, or that don't fit a declared type.
     pub skip_invalid: bool,
+    /// What to do with a row such as a spreadsheet's `Total`.
+    pub totals: Option<TotalRows>,
 }
 
 /// What the table, ranking or search index that receives a file knows about its columns.
@@ -158,8 +158,7 @@ impl Survey {
     /// Decides on the types, and appends what the user should know to `notes`.
     ///
     /// # Errors
-    /// Fails if the order of dates in a key is ambiguous, because a second import couldn't replace the records.
-    /// Also fails if a duration in a numeric column would be misread.
+    /// Fails if a date or a number is ambiguous, or if a duration in a numeric column would be misread.
     pub fn finish(self, notes: &mut Vec<String>) -> Result<Plan, String> {
         self.finish_for(&|_| true, notes)
     }
@@ -181,10 +180,8 @@ impl Survey {
         self.evidence.retain(|name, _| is_typed(name));
         self.skipped.retain(|name, _| is_typed(name));
         // A column that isn't converted may not hold numbers: `1,2` is often a list, and `1.2` is sometimes a version.
-        let confirmed = all_columns.mark.filter(|mark| *mark == self.usual_mark);
-        let point = all_columns.mark.filter(|mark| *mark == DecimalMark::Point);
+        let confirmed = all_columns.mark.or(duration_mark).filter(|mark| *mark == self.usual_mark);
         let file = Notation { mark: self.notation().mark.or(confirmed), order: all_columns.order };
-        self.usual_mark = point.or(duration_mark).unwrap_or(self.usual_mark);
         let (mut inferred, mut warnings) = (Vec::new(), Vec::new());
         for (name, evidence) in &self.evidence {
             let known = self.known.types.get(name).map(|column| column.kind);
@@ -196,8 +193,16 @@ impl Survey {
                     if self.reads_durations(name, evidence, &column, &mut warnings)? {
                         self.plan.durations.insert(name.clone());
                     }
-                    if is_declared_numeric(&column) || column.kind == ColumnType::Number {
-                        warnings.extend(evidence.durations.gap_warning(name));
+                    if (is_declared_numeric(&column) || column.kind == ColumnType::Number)
+                        && let Some(problem) = evidence.durations.gap_warning(name)
+                    {
+                        // A ranking would put the winner last.
+                        if self.plan.scores.contains(name) {
+                            return Err(format!(
+                                "{problem}; otherwise pass --type {name:?}=number"
+                            ));
+                        }
+                        warnings.push(problem);
                     }
                     self.plan.types.insert(name.clone(), column);
                 }
@@ -279,11 +284,11 @@ impl Survey {
         if column.kind.is_numeric() {
             column.decimal_mark = mark;
             if let Some(text) = evidence.ambiguous_number.as_deref().filter(|_| mark.is_none()) {
-                column.decimal_mark = Some(read_mark);
-                let read = number::parse(text, read_mark).map(|number| number.to_string());
-                notes.push(format!(
-                    "{name} is ambiguous: {text:?} is read as {}; decide with --decimal point or --decimal comma",
-                    read.unwrap_or_default()
+                let read = |mark| number::parse(text, mark).map(|it| it.to_string());
+                return Err(format!(
+                    "{text:?} in {name} is ambiguous; decide with --decimal point ({}) or --decimal comma ({})",
+                    read(DecimalMark::Point).unwrap_or_default(),
+                    read(DecimalMark::Comma).unwrap_or_default()
                 ));
             }
         }
@@ -355,17 +360,12 @@ impl Survey {
                 "{name} has another date order than before; queries now use that of this file"
             ));
         }
-        let Some(text) = evidence.ambiguous_date.as_deref().filter(|_| order.is_none()) else {
-            return Ok(order);
-        };
-        let advice = "decide with --date-order dmy (day first), mdy (month first) or ymd";
-        if self.is_key(name) {
-            return Err(format!("{name} is part of the key, but {text:?} is ambiguous; {advice}"));
+        match evidence.ambiguous_date.as_deref().filter(|_| order.is_none()) {
+            Some(text) => Err(format!(
+                "{text:?} in {name} is ambiguous; decide with --date-order dmy (day first), mdy (month first) or ymd"
+            )),
+            None => Ok(order),
         }
-        let guess = orders.first().copied();
-        let read = date::parse(text, guess).map(|date| date.date()).unwrap_or_default();
-        notes.push(format!("{name} is ambiguous: {text:?} is read as {read}; {advice}"));
-        Ok(guess)
     }
 
     /// Infers the type of a column that the table doesn't know yet.

@@ -46,11 +46,6 @@ fn a_csv_column_gets_one_type() {
         (json!([".312", "1.000", "-.301", "2"]), json!([0.312, 1.0, -0.301, 2]), "x: number"),
         (json!(["1,234.5", "12,500"]), json!([1_234.5, 12_500]), "x: number"),
         (json!(["1,5", "12.500"]), json!([1.5, 12_500]), "x: number"),
-        (
-            json!(["12,500", "980"]),
-            json!([12_500, 980]),
-            "\"12,500\" is read as 12500; decide with --decimal",
-        ),
         (json!(["TRUE", "false"]), json!([true, false]), "x: boolean"),
         (json!(["02134", "10001", "94110"]), json!(["02134", "10001", "94110"]), "x: string"),
         (json!(["14.9", "14.10"]), json!(["14.9", "14.10"]), "looks like a version"),
@@ -64,7 +59,6 @@ fn a_csv_column_gets_one_type() {
         ),
         (json!(["02/09/21", "14/08/2021"]), json!(["2021-09-02", "2021-08-14"]), "two-digit years"),
         (json!(["2/9/2021", "8/14/2021"]), json!(["2021-02-09", "2021-08-14"]), "x: date"),
-        (json!(["02/09/2021"]), json!(["2021-09-02"]), "decide with --date-order"),
         (json!(["02/2006", "Nov 2002"]), json!(["2006-02-01", "2002-11-01"]), "their first day"),
         (json!(["02.2006", "11.2002"]), json!(["2006-02-01", "2002-11-01"]), "their first day"),
         (json!(["10.2006", "11.2002"]), json!([10.2006, 11.2002]), "x: number"),
@@ -76,6 +70,21 @@ fn a_csv_column_gets_one_type() {
         ),
     ] {
         check(Known::default(), ReadOptions::default(), CSV, case);
+    }
+}
+
+#[test]
+fn a_value_with_two_readings_stops_the_import() {
+    for (text, advice) in [
+        ("12,500", "--decimal point (12500) or --decimal comma (12.5)"),
+        ("12.500", "--decimal point (12.5) or --decimal comma (12500)"),
+        ("02/09/2021", "--date-order"),
+    ] {
+        let mut survey = Survey::new(Known::default(), ReadOptions::default(), CSV);
+        let fields = Map::from_iter([("x".to_owned(), json!(text))]);
+        survey.add(Record { position: Position::Line(2), fields });
+        let problem = survey.finish(&mut Vec::new()).err().unwrap();
+        assert!(problem.contains(advice), "{problem}");
     }
 }
 

@@ -60,6 +60,8 @@ pub struct ImportOptions {
     pub again: bool,
     /// Whether an interrupted import of that kind continues although the entity has become shorter since.
     pub resume: bool,
+    /// Whether durations may be imported into a ranking in which the highest score wins.
+    pub longest_wins: bool,
     /// Whether times in the future are accepted.
     pub allow_future: bool,
     /// How to read the numbers and dates of a file that is not an export.
@@ -372,7 +374,7 @@ fn validate<I: Importer>(
             }
         };
         if input.description.is_none() {
-            totals.add(position, row.strings());
+            totals.add(position, row.cells());
         }
         let (position, item) =
             parse(&mut importer, Ok((position, row))).map_err(|problem| input.refused(problem))?;
@@ -384,7 +386,7 @@ fn validate<I: Importer>(
         .map_err(|problem| input.refused(problem))?;
     input.skipped = invalid.count;
     input.notes.extend(note);
-    input.notes.extend(totals.note());
+    totals.check(options.rows.totals).map_err(|problem| input.refused(problem))?;
     let rows = input.rows().map_err(|problem| input.refused(problem))?;
     Ok(Validated { input, total, repeats, rows })
 }

@@ -81,7 +81,9 @@ impl Input {
     pub(super) fn find_records(&mut self, options: &ImportOptions) -> Result {
         let named = options.columns().into_iter().flat_map(|(_, columns)| columns);
         let spec = Keyed::new(named).at(options.read.records.clone());
-        let file = spec.open(self.source.clone()).map_err(|problem| self.refused(problem))?;
+        let file =
+            spec.open(self.source.clone()).and_then(|it| it.with_totals(options.rows.totals));
+        let file = file.map_err(|problem| self.refused(problem))?;
         let first = file.records().next().transpose().map_err(|problem| self.refused(problem))?;
         self.names = first.map(|record| record.fields.into_iter().map(|(name, _)| name).collect());
         // One line of an error page is a CSV file without rows, and must not replace the data with nothing.
@@ -111,7 +113,7 @@ impl Input {
     }
 
     /// Infers the types of some columns of a file that is not an export. The others keep their text. In JSON, only scores that
-    /// are strings need a type. All columns are evidence for the date order, and at least a hint at the decimal mark.
+    /// are strings need a type. All columns are evidence for the date order, and can confirm the usual decimal mark.
     pub(super) fn infer(
         &mut self,
         options: &ImportOptions,
@@ -153,7 +155,9 @@ impl Input {
         let needs_type = |name: &str| is_typed(name) && literal.iter().all(|it| it != name);
         let plan = survey.finish_for(&needs_type, &mut self.notes);
         let plan = plan.map_err(|problem| self.refused(problem))?;
-        self.notes.extend(self.ranking.iter().flat_map(|it| it.direction_warnings(&plan)));
+        if let Some(ranking) = self.ranking.as_ref().filter(|_| !options.longest_wins) {
+            ranking.check_direction(&plan).map_err(|problem| self.refused(problem))?;
+        }
         self.types = Some((Arc::new(plan), is_typed));
         Ok(())
     }

@@ -61,4 +61,4 @@ pub use crate::counts::Counts;
 #[doc(inline)]
 pub use crate::progress::{Progress, Update};
 #[doc(inline)]
-pub use crate::records::Source;
+pub use crate::records::{Source, TotalRows};

@@ -17,15 +17,15 @@ pub(super) struct RankingColumns {
 }
 
 impl RankingColumns {
-    /// Returns a warning for each score in which the longest duration wins. That is right for time played, but not for a race.
-    pub(super) fn direction_warnings(&self, plan: &Plan) -> Vec<String> {
-        let warning = |name: &String| {
-            format!(
-                "the longest time in {name} counts as the best; if the shortest should win, import into a board with a \
-                 low column: kvs board declare NAME --columns time:f64:low"
-            )
-        };
-        self.high_first.iter().filter(|name| plan.has_durations(name)).map(warning).collect()
+    /// Fails if the longest duration would win. That is right for time played, but not for a race.
+    pub(super) fn check_direction(&self, plan: &Plan) -> Result<(), String> {
+        match self.high_first.iter().find(|name| plan.has_durations(name)) {
+            Some(name) => Err(format!(
+                "the longest time in {name} would count as the best; if it should, pass --longest-wins, and otherwise \
+                 import into a board with a low column: kvs board declare NAME --columns time:f64:low"
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Returns whether a record that isn't converted yet has no member.

@@ -58,9 +58,11 @@ impl Row {
         self.0.iter().map(|(name, value)| name.len() + value.get().len()).sum()
     }
 
-    /// Returns the fields that are strings, with JSON's escapes still in them.
-    pub(super) fn strings(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().filter_map(|(_, value)| value.get().strip_prefix('"')?.strip_suffix('"'))
+    /// Returns the fields that are strings or numbers, with JSON's escapes still in them.
+    pub(super) fn cells(&self) -> impl Iterator<Item = &str> {
+        let scalars =
+            self.0.iter().map(|(_, it)| it.get()).filter(|it| !it.starts_with(['{', '[']));
+        scalars.map(|it| it.trim_matches('"'))
     }
 
     /// Returns a field. If its name repeats, the last one counts, as in a JSON parser.

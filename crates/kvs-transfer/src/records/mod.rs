@@ -19,7 +19,7 @@ use csv::StringRecord;
 use serde_json::{Map, Value};
 
 pub use source::Source;
-pub use totals::Totals;
+pub use totals::{TotalRows, Totals};
 
 /// The maximum size of a record or a CSV row in a file.
 const RECORD_BYTES_MAX: usize = 32 << 20;
@@ -142,6 +142,7 @@ pub struct RecordFile {
     source: Source,
     spec: Arc<dyn RecordSpec>,
     format: Format,
+    skips_totals: bool,
     /// Notes for the user on how ambiguous input was interpreted.
     pub notes: Vec<String>,
 }
@@ -163,7 +164,7 @@ impl RecordFile {
                 None => return Err(unknown_format(&source, &spec)),
             },
         };
-        Ok(Self { source, spec: Arc::new(spec), format, notes })
+        Ok(Self { source, spec: Arc::new(spec), format, skips_totals: false, notes })
     }
 
     /// Returns the delimiter, if the file is CSV. All values are then the unmodified cells, as strings.
@@ -192,10 +193,28 @@ impl RecordFile {
 
     /// Reads the records from the start of the file.
     pub fn records(&self) -> Records {
-        match &self.format {
+        let records = match &self.format {
             Format::Json(layout) => layout.records(&self.source),
             Format::Delimited(layout) => layout.records(&self.source, self.spec.clone()),
+        };
+        match self.skips_totals {
+            true => Box::new(records.filter(|it| !it.as_ref().is_ok_and(totals::is_total))),
+            false => records,
         }
+    }
+
+    /// Leaves the totals out of the [records](Self::records) if that is the user's `choice`, which takes a pass over the file.
+    pub(crate) fn with_totals(mut self, choice: Option<TotalRows>) -> Result<Self, String> {
+        if choice == Some(TotalRows::Skip) {
+            let mut totals = Totals::default();
+            for record in self.records() {
+                totals.add_record(&record?);
+            }
+            let found = totals.found();
+            self.skips_totals = found.is_some();
+            self.notes.extend(found.map(|found| format!("{found}, and was left out")));
+        }
+        Ok(self)
     }
 }
 

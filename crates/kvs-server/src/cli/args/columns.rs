@@ -3,6 +3,7 @@
 use clap::Args;
 use kvs::{Column, DateOrder, DecimalMark};
 use kvs_transfer::columns::{self, DurationUnits, ReadOptions, RowOptions};
+use kvs_transfer::export::TotalRows;
 
 /// Declared column types.
 #[derive(Debug, Args)]
@@ -20,10 +21,10 @@ pub(crate) struct TypeArgs {
 pub(crate) struct ReadArgs {
     #[command(flatten)]
     types: TypeArgs,
-    /// How to read a date such as 01/02/03: dmy, mdy or ymd [default: inferred]
+    /// How to read a date such as 01/02/03: dmy, mdy or ymd [default: what the file shows]
     #[arg(long, value_name = "ORDER", value_parser = columns::date_order)]
     date_order: Option<DateOrder>,
-    /// The decimal mark: point (1,234.5) or comma (1.234,5) [default: inferred]
+    /// The decimal mark: point (1,234.5) or comma (1.234,5) [default: what the file shows]
     #[arg(long, value_name = "MARK", value_parser = columns::decimal_mark)]
     decimal: Option<DecimalMark>,
     /// How to read a duration such as 1:30: m:s (minutes and seconds) or h:m (hours and minutes)
@@ -32,6 +33,9 @@ pub(crate) struct ReadArgs {
     /// Skip and count rows without a member, score or key, or with a value such as DNF that doesn't fit a declared type
     #[arg(long)]
     skip_invalid: bool,
+    /// What to do with a row such as a spreadsheet's Total: skip or keep
+    #[arg(long, value_name = "CHOICE")]
+    totals: Option<TotalRows>,
     /// Treat this text as a missing value, in all columns; repeatable
     #[arg(long = "null", value_name = "TEXT", allow_hyphen_values = true)]
     nulls: Vec<String>,
@@ -43,10 +47,19 @@ pub(crate) struct ReadArgs {
 
 impl From<ReadArgs> for (ReadOptions, RowOptions) {
     fn from(args: ReadArgs) -> Self {
-        let ReadArgs { types, date_order, decimal, durations, skip_invalid, nulls, records } = args;
+        let ReadArgs {
+            types,
+            date_order,
+            decimal,
+            durations,
+            skip_invalid,
+            totals,
+            nulls,
+            records,
+        } = args;
         let types = types.types.into_iter().collect();
         let mut rows = RowOptions::default();
-        (rows.durations, rows.skip_invalid) = (durations, skip_invalid);
+        (rows.durations, rows.skip_invalid, rows.totals) = (durations, skip_invalid, totals);
         (ReadOptions { types, date_order, decimal_mark: decimal, nulls, records }, rows)
     }
 }

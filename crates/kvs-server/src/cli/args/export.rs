@@ -47,7 +47,7 @@ pub(crate) struct ExportArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("of_records").multiple(true).requires("path").args([
     "kind", "member", "score", "key", "value", "time", "tier", "append", "mode", "again", "resume",
-    "allow_future",
+    "allow_future", "longest_wins", "totals",
     "types", "date_order", "decimal", "durations", "skip_invalid", "nulls", "records",
 ]))]
 pub(crate) struct ImportArgs {
@@ -102,6 +102,9 @@ pub(crate) struct ImportArgs {
     /// Accept times in the future. The time of a feed, stream or board never goes back, so they affect later writes too
     #[arg(long)]
     pub(crate) allow_future: bool,
+    /// Accept durations in a ranking whose highest score wins, e.g. for time played
+    #[arg(long)]
+    pub(crate) longest_wins: bool,
     #[command(flatten)]
     pub(crate) read: ReadArgs,
     #[command(flatten)]

@@ -141,6 +141,7 @@ pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) 
         period: args.period,
         again: args.again,
         resume: args.resume,
+        longest_wins: args.longest_wins,
         allow_future: args.allow_future,
         read,
         rows,
