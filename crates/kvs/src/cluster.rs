@@ -120,7 +120,7 @@ pub use kvs_rng::hash::{Hashing, HashingError, group};
 pub use kvs_rng::identity::{ClusterId, NodeId};
 pub use kvs_rng::layout::{
     Change, DatabaseState, DatabaseStates, Forecast, Format, Layout, Loading, Member, Prospect,
-    Quorum,
+    Quorum, QuorumSetting,
 };
 pub use kvs_rng::log::{Logs, Owner, OwnerCallError, Owners, RegionHandler};
 pub use kvs_rng::membership::{GossipKey, State};

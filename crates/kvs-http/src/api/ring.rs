@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use kvs::Kvs;
-use kvs::cluster::{Change, Layout, Node, ProposeError, Quorum};
+use kvs::cluster::{Change, Layout, Node, ProposeError, QuorumSetting};
 use kvs_frontend::status::disk::ScrubReport;
 use kvs_frontend::status::owned_buckets::OwnedBuckets;
 use kvs_frontend::status::ring_plan::RingPlan;
@@ -29,7 +29,7 @@ async fn owned(Store(kvs): Store) -> ApiResult<Json<OwnedBuckets>> {
 
 /// Reports how much data a join, a leave, a change of weight or zone, or a quorum change would move.
 async fn plan(Store(kvs): Store, mut parameters: Parameters) -> ApiResult<Json<RingPlan>> {
-    let (leave, quorum) = (parameters.take("leave"), parameters.parse("quorum")?);
+    let (leave, quorum) = (parameters.take("leave"), parameters.parse::<QuorumSetting>("quorum")?);
     let place = parameters.take("place");
     let (weight, zone) = (parameters.parse("weight")?, parameters.take("zone"));
     let node = node(&kvs)?;
@@ -37,7 +37,7 @@ async fn plan(Store(kvs): Store, mut parameters: Parameters) -> ApiResult<Json<R
     let change = match (leave, quorum, place) {
         (None, None, None) if parameters.flag("join")? => RingPlan::join(weight, zone),
         (Some(leaving), None, None) => Change::Leave(member(leaving)?),
-        (None, Some(quorum), None) => Change::SetQuorum(quorum),
+        (None, Some(quorum), None) => quorum.into(),
         (None, None, Some(placed)) => {
             node.placing(member(placed)?, weight, zone).map_err(to_api_error)?
         }
@@ -61,9 +61,9 @@ async fn set_quorum(
     Store(kvs): Store,
     JsonBody(QuorumRequest { quorum }): JsonBody<QuorumRequest>,
 ) -> ApiResult<NoContent> {
-    let quorum: Quorum =
+    let quorum: QuorumSetting =
         quorum.parse().map_err(|problem| ApiError::bad_request(format!("{problem}")))?;
-    respond(node(&kvs)?.set_quorum(quorum).await)
+    respond(node(&kvs)?.choose_quorum(quorum).await)
 }
 
 /// The body of a change to a member's weight or zone.

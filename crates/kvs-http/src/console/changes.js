@@ -53,12 +53,15 @@ export function changes() {
     }
   };
 
-  const quorum = make("input", { name: "quorum", required: true, size: 6, pattern: "\\s*\\d\\s*,\\s*\\d\\s*,\\s*\\d\\s*", title: "Three numbers, e.g. 3,2,2" });
+  const quorum = make("input", { name: "quorum", required: true, size: 6, pattern: "auto|\\s*\\d\\s*,\\s*\\d\\s*,\\s*\\d\\s*", title: "Three numbers, e.g. 3,2,2, or auto" });
   const change = async () => {
     const wanted = { quorum: quorum.value };
     const [n, w, r] = wanted.quorum.split(",").map(Number);
     const moves = await describePlan(ring, wanted);
-    if (confirmed(`Change the quorum to ${n},${w},${r}?`, `Each key will have ${n} replicas. A write will need ${w} of them and a read ${r}.`, moves)) {
+    const [question, effect] = wanted.quorum === "auto"
+      ? ["Let the quorum follow the members?", "Each key will have three replicas, or one on each member of a smaller cluster."]
+      : [`Change the quorum to ${n},${w},${r}?`, `Each key will have ${n} replicas. A write will need ${w} of them and a read ${r}.`];
+    if (confirmed(question, effect, moves)) {
       await put("/v1/ring/quorum", JSON.stringify(wanted));
     }
   };

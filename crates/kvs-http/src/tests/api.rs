@@ -237,7 +237,7 @@ async fn a_ring_of_one_node_has_nothing_to_move() {
         ("get", "/v1/ring/plan?leave=nobody", "no member has the name or id"),
         ("get", "/v1/ring/plan?quorum=3,2,2", "1 nodes would be left"),
         ("get", "/v1/ring/plan?quorum=3,2", "it takes three numbers"),
-        ("get", "/v1/ring/plan?quorum=1,1,1", "nothing changed"),
+        ("get", "/v1/ring/plan?quorum=auto", "nothing changed"),
         ("get", "/v1/ring/plan", "specify one change"),
         ("get", "/v1/ring/plan?add=n2", "unknown parameter"),
     ];

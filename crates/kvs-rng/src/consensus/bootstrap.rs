@@ -42,6 +42,13 @@ impl Consensus {
         }
     }
 
+    /// Commits `next` as it is, on the leader.
+    #[cfg(test)]
+    pub(crate) async fn impose(&self, next: Layout) {
+        let proposal = Proposal { base: Some(next.version() - 1), next: Box::new(next) };
+        assert_eq!(self.raft.client_write(proposal).await.unwrap().data, Decision::Applied);
+    }
+
     /// Returns whether a bootstrap was started on this node but not finished.
     fn is_bootstrapping(&self) -> bool {
         let metrics = self.raft.metrics();

@@ -147,6 +147,11 @@ impl Layout {
         &self.states
     }
 
+    /// Returns one bit for each database that may refuse a read or a command.
+    pub(crate) fn restricted(&self) -> u16 {
+        if self.is_forming { u16::MAX } else { self.states.restricted() }
+    }
+
     /// Returns the id of the standby's writes, or of the restore.
     pub(crate) fn job(&self) -> Option<u64> {
         let restore = || self.saver().filter(|it| it.is_restore()).map(|it| it.id);
@@ -160,6 +165,9 @@ impl Layout {
         usage: Usage,
         job: Option<u64>,
     ) -> Result<(), DbaError> {
+        if self.is_forming && (usage == Usage::Write || !is_internal(name, usage)) {
+            return self.check_formed();
+        }
         if usage == Usage::Write && job == Some(MOVE_JOB) && self.states.move_target().is_none() {
             return Err(refusal("the keys of database 0 are not moving".to_owned()));
         }

@@ -12,7 +12,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::rebalance::{Moving, Stage};
 use super::{
-    Collection, DatabaseStates, Format, Layout, LayoutError, Member, Quorum, Saver, Shipping, Table,
+    Collection, DatabaseStates, Format, Layout, LayoutError, Member, Quorum, QuorumRule, Saver,
+    Shipping, Table,
 };
 use crate::hash::{Bucket, Hashing};
 use crate::identity::{ClusterId, NodeId};
@@ -30,11 +31,20 @@ const HAS_FORMAT: u32 = 1 << 19;
 const HAS_SHIPPING: u32 = 1 << 20;
 /// The flag for a ring with a database that isn't open.
 const HAS_STATES: u32 = 1 << 21;
+/// The flag for a quorum whose state differs from the [implied](QuorumStateV1::implied_by) one. New in format 6.
+const HAS_QUORUM_STATE: u32 = 1 << 22;
+const FLAGS: u32 = HAS_MOVED
+    | HAS_COLLECTED
+    | HAS_STOPPED
+    | HAS_FORMAT
+    | HAS_SHIPPING
+    | HAS_STATES
+    | HAS_QUORUM_STATE;
 /// The maximum and minimum number of encoded fields.
-const FIELDS: usize = 14;
+const FIELDS: usize = 15;
 const FIELDS_MIN: usize = 8;
 
-/// Version 1 of the encoding, frozen. The last six fields are present only if flagged in the virtual node count.
+/// Version 1 of the encoding, frozen. The last seven fields are present only if flagged in the virtual node count.
 pub(super) struct LayoutV1 {
     cluster: ClusterId,
     name: String,
@@ -51,6 +61,24 @@ pub(super) struct LayoutV1 {
     format: Option<Format>,
     shipping: Option<Shipping>,
     states: Option<DatabaseStates>,
+    quorum_state: Option<QuorumStateV1>,
+}
+
+/// How the quorum is chosen, and whether the ring has ever had enough members for it.
+#[derive(PartialEq, Serialize, Deserialize)]
+struct QuorumStateV1 {
+    rule: QuorumRule,
+    /// Whether the quorum before the current rebalance was automatic.
+    was_automatic: bool,
+    is_forming: bool,
+}
+
+impl QuorumStateV1 {
+    /// Returns the state of a layout that doesn't store one.
+    fn implied_by(quorum: Quorum) -> Self {
+        let rule = if quorum.n == 1 { QuorumRule::Undecided } else { QuorumRule::Fixed };
+        Self { rule, was_automatic: false, is_forming: false }
+    }
 }
 
 /// The version in which writes were last blocked, and the backup that is blocking them.
@@ -93,6 +121,7 @@ impl Serialize for LayoutV1 {
             (self.format.is_some(), HAS_FORMAT),
             (self.shipping.is_some(), HAS_SHIPPING),
             (self.states.is_some(), HAS_STATES),
+            (self.quorum_state.is_some(), HAS_QUORUM_STATE),
         ];
         let flags = flags.into_iter().filter_map(|(is, flag)| is.then_some(flag));
         let count = FIELDS_MIN + flags.clone().count();
@@ -123,6 +152,9 @@ impl Serialize for LayoutV1 {
         }
         if let Some(states) = &self.states {
             fields.serialize_element(states)?;
+        }
+        if let Some(quorum_state) = &self.quorum_state {
+            fields.serialize_element(quorum_state)?;
         }
         fields.end()
     }
@@ -167,8 +199,9 @@ impl<'de> Visitor<'de> for Fields {
         let shipping = if has_shipping { Some(next(&mut fields)?) } else { None };
         let has_states = virtual_nodes & HAS_STATES != 0;
         let states = if has_states { Some(next(&mut fields)?) } else { None };
-        let virtual_nodes = virtual_nodes
-            & !(HAS_MOVED | HAS_COLLECTED | HAS_STOPPED | HAS_FORMAT | HAS_SHIPPING | HAS_STATES);
+        let has_quorum_state = virtual_nodes & HAS_QUORUM_STATE != 0;
+        let quorum_state = if has_quorum_state { Some(next(&mut fields)?) } else { None };
+        let virtual_nodes = virtual_nodes & !FLAGS;
         Ok(LayoutV1 {
             cluster,
             name,
@@ -184,6 +217,7 @@ impl<'de> Visitor<'de> for Fields {
             format,
             shipping,
             states,
+            quorum_state,
         })
     }
 }
@@ -217,6 +251,11 @@ impl Layout {
 impl From<Layout> for LayoutV1 {
     fn from(layout: Layout) -> Self {
         let has_moved = layout.has_moved();
+        let quorum_state = QuorumStateV1 {
+            rule: layout.quorum_rule,
+            was_automatic: layout.moving.as_ref().is_some_and(|moving| moving.was_automatic),
+            is_forming: layout.is_forming,
+        };
         let stops = layout
             .has_stopped()
             .then(|| StopsV1 { stopped: layout.stopped, saver: layout.saver.as_deref().cloned() });
@@ -252,6 +291,8 @@ impl From<Layout> for LayoutV1 {
                 .filter(|it| *it != Shipping::default()),
             states: Some(Arc::unwrap_or_clone(layout.states))
                 .filter(|it| *it != DatabaseStates::default()),
+            quorum_state: Some(quorum_state)
+                .filter(|it| *it != QuorumStateV1::implied_by(layout.quorum)),
         }
     }
 }
@@ -275,6 +316,7 @@ impl TryFrom<LayoutV1> for Layout {
             format,
             shipping,
             states,
+            quorum_state,
         } = bytes;
         let refused = |detail: &str| LayoutError::Decode { detail: detail.to_owned() };
         if !members.is_sorted_by(|a, b| a.id < b.id) {
@@ -303,8 +345,12 @@ impl TryFrom<LayoutV1> for Layout {
         if stopped > version || saver.is_some() && stopped == 0 {
             return Err(refused("invalid write-block version"));
         }
-        let moving = moving
-            .map(|it| Moving::new(it.began, (it.quorum, it.table), it.stages, it.leaving, &table));
+        let QuorumStateV1 { rule: quorum_rule, was_automatic, is_forming } =
+            quorum_state.unwrap_or(QuorumStateV1::implied_by(quorum));
+        let moving = moving.map(|it| {
+            let before = (it.quorum, was_automatic, it.table);
+            Moving::new(it.began, before, it.stages, it.leaving, &table)
+        });
         let layout = Self {
             cluster,
             name,
@@ -312,6 +358,8 @@ impl TryFrom<LayoutV1> for Layout {
             hashing,
             virtual_nodes,
             quorum,
+            quorum_rule,
+            is_forming,
             members,
             table,
             moving,

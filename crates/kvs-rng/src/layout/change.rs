@@ -19,7 +19,7 @@ pub enum Change {
     Update(Member),
     /// Removes a member gracefully.
     Leave(NodeId),
-    /// Sets the quorum. Weak quorums are accepted here, so the proposer must call [`Quorum::check`] to reject them.
+    /// Sets a fixed quorum. Weak quorums are accepted here, so the proposer must call [`Quorum::check`] to reject them.
     SetQuorum(Quorum),
     /// Replaces a member that has lost its disk. The new node has the same buckets, zone and weight, and the same
     /// address or the same name. No other replicas move.
@@ -78,6 +78,15 @@ pub enum Change {
         /// The previous version.
         of: u64,
     },
+    /// Makes the quorum [follow the members](Quorum::for_members), starting with the current ones.
+    AutomaticQuorum,
+    /// Applies the members' own settings: makes the quorum automatic, or fixes it as it is.
+    DecideQuorum {
+        /// The layout version whose members have these settings.
+        of: u64,
+        /// Whether none of them is configured with a quorum.
+        is_automatic: bool,
+    },
 }
 
 impl Layout {
@@ -89,6 +98,7 @@ impl Layout {
     pub fn apply(&self, change: &Change) -> Result<Self, LayoutError> {
         let mut next = self.clone();
         next.version += 1;
+        (next.quorum, next.quorum_rule) = self.quorum_after(change);
         match change {
             Change::Join(member) => {
                 if let Some(known) = self.members.get(&member.id) {
@@ -120,10 +130,11 @@ impl Layout {
                     return Err(LayoutError::LastNode { id: *id });
                 }
             }
-            Change::SetQuorum(quorum) => {
-                quorum.check(true)?;
-                next.quorum = *quorum;
+            Change::SetQuorum(quorum) => quorum.check(true)?,
+            Change::DecideQuorum { of, .. } if *of != self.version => {
+                return Err(LayoutError::Outdated { of: *of });
             }
+            Change::AutomaticQuorum | Change::DecideQuorum { .. } => {}
             Change::Replace { old, member } => {
                 let replaced =
                     next.members.remove(old).ok_or(LayoutError::UnknownNode { id: *old })?;
@@ -151,7 +162,9 @@ impl Layout {
             Change::Renew { of } if *of == self.version => return Ok(next),
             Change::Renew { of } => return Err(LayoutError::Outdated { of: *of }),
         }
-        let is_new = next.members != self.members || next.quorum != self.quorum;
+        next.is_forming &= next.members.len() < usize::from(next.quorum.w);
+        let is_new = next.members != self.members
+            || (next.quorum, next.quorum_rule) != (self.quorum, self.quorum_rule);
         if !is_new || next.shape() != self.shape() {
             if self.moving.is_some() {
                 return Err(if is_new { LayoutError::Moving } else { LayoutError::Unchanged });

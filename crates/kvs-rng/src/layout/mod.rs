@@ -26,6 +26,7 @@
 //! resulting layout rather than on the change.
 
 mod access;
+mod automatic_quorum;
 mod bytes;
 mod change;
 mod error;
@@ -58,6 +59,8 @@ use crate::identity::{ClusterId, NodeId};
 
 pub(crate) use access::StateChange;
 pub use access::{DatabaseState, DatabaseStates, Loading};
+pub use automatic_quorum::QuorumSetting;
+pub(crate) use automatic_quorum::{FORMING, QuorumRule};
 pub use change::Change;
 pub use error::LayoutError;
 pub use forecast::{Forecast, Prospect};
@@ -91,6 +94,8 @@ pub struct Layout {
     hashing: Hashing,
     virtual_nodes: u32,
     quorum: Quorum,
+    quorum_rule: QuorumRule,
+    is_forming: bool,
     members: BTreeMap<NodeId, Member>,
     /// The placement table. During a rebalance, this is the target.
     table: Table,
@@ -122,8 +127,8 @@ pub struct Share {
 impl Layout {
     /// Creates a new cluster's first layout: version 1, with one member, with the latest [`Format`].
     ///
-    /// `hashing` and `virtual_nodes` (1 to 1024) can never be changed. Weak quorums are accepted; use [`Quorum::check`]
-    /// to reject them.
+    /// `hashing` and `virtual_nodes` (1 to 1024) can never be changed. The quorum is fixed. Weak quorums are accepted;
+    /// use [`Quorum::check`] to reject them.
     pub fn found(
         cluster: ClusterId,
         name: &str,
@@ -142,6 +147,8 @@ impl Layout {
             hashing,
             virtual_nodes,
             quorum,
+            quorum_rule: QuorumRule::Fixed,
+            is_forming: false,
             members,
             table,
             moving: None,
@@ -219,14 +226,19 @@ impl Layout {
         if self.replicas_missing() > 0 {
             return Some(
                 "the ring has fewer members than N, so every key has too few replicas and the next failure may stop \
-                 writes: add a node, or lower N with `kvs ring quorum`",
+                 writes: add a node, or lower N with `kvs ring quorum auto`",
             );
         }
         let is_alone = self.quorum.n == 1 && self.members.len() > 1;
         is_alone.then_some(
-            "N is 1: each record has a single replica and is lost if that disk fails; `kvs ring quorum 3,2,2` \
+            "N is 1: each record has a single replica and is lost if that disk fails; `kvs ring quorum auto` \
              adds replicas",
         )
+    }
+
+    /// Counts the buckets of which `node` is the only replica with every acknowledged write.
+    pub(crate) fn only_copies(&self, node: NodeId) -> usize {
+        self.buckets().filter(|bucket| self.replica_sets(*bucket).0.nodes == [node]).count()
     }
 
     /// Returns the bucket of a partition.

@@ -12,8 +12,8 @@ pub const REPLICAS_MAX: u8 = 9;
 /// Each key has N replicas. A write is acknowledged once W of them have it, and a read queries R of them.
 ///
 /// Written as `N,W,R`. A strict quorum satisfies two rules. With **R + W > N**, every read overlaps every acknowledged
-/// write in at least one replica. With **W > N/2**, so do any two writes. Use `1,1,1` for one node, `2,2,1` for two,
-/// and `3,2,2` for three or more.
+/// write in at least one replica. With **W > N/2**, so do any two writes. Unless an operator fixes it, a ring's
+/// quorum [follows its members](Self::for_members).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quorum {
     /// Replicas of each key, 1 to 9.
@@ -25,6 +25,20 @@ pub struct Quorum {
 }
 
 impl Quorum {
+    /// Returns the automatic quorum of a ring with this many members.
+    ///
+    /// ```
+    /// let quorums = [1, 2, 3, 9].map(|members| kvs_rng::layout::Quorum::for_members(members).to_string());
+    /// assert_eq!(quorums, ["1,1,1", "2,2,1", "3,2,2", "3,2,2"]);
+    /// ```
+    pub fn for_members(members: usize) -> Self {
+        match members {
+            0 | 1 => Self { n: 1, w: 1, r: 1 },
+            2 => Self { n: 2, w: 2, r: 1 },
+            _ => Self { n: 3, w: 2, r: 2 },
+        }
+    }
+
     /// Checks that the numbers are in range and, unless `allow_weak` is set, satisfy both rules.
     pub fn check(&self, allow_weak: bool) -> Result<(), QuorumError> {
         let Self { n, w, r } = *self;
@@ -63,7 +77,7 @@ impl Quorum {
 impl Default for Quorum {
     /// `1,1,1`.
     fn default() -> Self {
-        Self { n: 1, w: 1, r: 1 }
+        Self::for_members(1)
     }
 }
 

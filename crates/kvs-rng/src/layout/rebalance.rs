@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::plan::plan;
-use super::{Change, Layout, LayoutError, Quorum, Table};
+use super::{Change, Layout, LayoutError, Quorum, QuorumRule, Table};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
@@ -74,6 +74,8 @@ pub(super) struct Moving {
     /// The old quorum and table, which apply to buckets that haven't settled.
     pub(super) quorum: Quorum,
     pub(super) table: Table,
+    /// Whether the old quorum was automatic.
+    pub(super) was_automatic: bool,
     /// The stage of each bucket.
     pub(super) stages: Vec<Stage>,
     /// The members to remove once all buckets have settled.
@@ -85,12 +87,13 @@ pub(super) struct Moving {
 impl Moving {
     pub(super) fn new(
         began: u64,
-        (quorum, table): (Quorum, Table),
+        (quorum, was_automatic, table): (Quorum, bool, Table),
         stages: Vec<Stage>,
         leaving: BTreeSet<NodeId>,
         goal: &Table,
     ) -> Self {
-        let mut moving = Self { began, quorum, table, stages, leaving, joint: BTreeMap::new() };
+        let mut moving =
+            Self { began, quorum, table, was_automatic, stages, leaving, joint: BTreeMap::new() };
         moving.join(goal);
         moving
     }
@@ -250,7 +253,12 @@ impl Layout {
             _ => self.at_rest(self.has_as_many_copies())?,
         };
         // The current rebalance's target quorum still applies.
-        let mut next = Self { quorum: self.quorum, ..rest.clone() }.apply(change)?;
+        let (quorum, quorum_rule) = match change {
+            // This depends on the rebalance, which `rest` no longer has.
+            Change::Remove { .. } => self.quorum_after(change),
+            _ => (self.quorum, self.quorum_rule),
+        };
+        let mut next = Self { quorum, quorum_rule, ..rest.clone() }.apply(change)?;
         if self.moving.is_some() {
             // Exclude leaving members, even if the change itself moves no data.
             next.table = plan(&next.members, next.copies(), next.virtual_nodes, &rest.table);
@@ -274,7 +282,7 @@ impl Layout {
             let members = &self.members;
             next.members
                 .extend(leaving.iter().filter_map(|id| Some((*id, members.get(id)?.clone()))));
-            let before = (rest.quorum, rest.table);
+            let before = (rest.quorum, rest.quorum_rule == QuorumRule::Automatic, rest.table);
             let moving = Moving::new(next.version, before, stages, leaving, &next.table);
             next.moving = Some(moving);
         }
@@ -300,7 +308,7 @@ impl Layout {
             return Err(if is_alike { LayoutError::Joint } else { LayoutError::Moving });
         }
         if !moving.is_begun() {
-            (rest.quorum, rest.table) = (moving.quorum, moving.table.clone());
+            rest.return_to(moving);
         } else if is_alike {
             let lists = self.buckets().map(|bucket| self.replicas(bucket));
             let copies = moving.table.copies().max(self.table.copies());
@@ -309,6 +317,14 @@ impl Layout {
             return Err(LayoutError::Moving);
         }
         Ok(rest)
+    }
+
+    /// Restores the quorum and the table from before the rebalance.
+    fn return_to(&mut self, moving: &Moving) {
+        if self.quorum != moving.quorum {
+            self.quorum_rule = QuorumRule::of(moving.was_automatic);
+        }
+        (self.quorum, self.table) = (moving.quorum, moving.table.clone());
     }
 
     /// Returns the layout with joint buckets reverted to copying. Their old replicas have every acknowledged write.
@@ -373,7 +389,7 @@ impl Layout {
     fn turned_back(&self, moving: &Moving) -> Self {
         let mut next = self.clone();
         next.version += 1;
-        (next.quorum, next.table) = (moving.quorum, moving.table.clone());
+        next.return_to(moving);
         let stages = self.buckets().map(|bucket| {
             let (old, new) = (self.table.replicas(bucket), moving.table.replicas(bucket));
             let is_there = moving.quorum == self.quorum && same(old, new);
@@ -381,7 +397,7 @@ impl Layout {
             if has_arrived { Stage::Copying } else { Stage::Settled }
         });
         let leaving = self.table.nodes().difference(&moving.table.nodes()).copied().collect();
-        let before = (self.quorum, self.table.clone());
+        let before = (self.quorum, self.quorum_rule == QuorumRule::Automatic, self.table.clone());
         next.moving =
             Some(Moving::new(next.version, before, stages.collect(), leaving, &next.table));
         next.stamp_changes(self);

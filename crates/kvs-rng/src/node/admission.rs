@@ -7,7 +7,8 @@
 //!
 //! A node that lost its disk returns with a new id at its old address, and replaces the old member. The leader connects
 //! to the address; if the new node answers, the old one is gone. No rebalance is needed: the new node repairs its data
-//! from the other replicas. A replacement by name, at another address, waits until the old member no longer answers.
+//! from the other replicas. A replacement by name, at another address, waits until the old member no longer answers. A
+//! member with the only copy of a bucket can't be replaced, because its keys would read as missing.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -75,7 +76,14 @@ impl Admission for AdmissionControl {
                     _ => self.needs_rebalance(layout, change).await,
                 }
             }
-            Change::Leave(_) | Change::SetQuorum(_) => self.needs_rebalance(layout, change).await,
+            Change::Leave(_) => self.needs_rebalance(layout, change).await,
+            Change::SetQuorum(_) | Change::AutomaticQuorum | Change::DecideQuorum { .. } => {
+                let (quorum, rule) = layout.quorum_after(change);
+                if quorum == layout.quorum() && rule != layout.quorum_rule() {
+                    return Ok(false);
+                }
+                self.needs_rebalance(layout, change).await
+            }
             Change::Remove { node, accepts_loss } => {
                 self.check_removal(layout, *node, *accepts_loss).await?;
                 Ok(true)
@@ -89,6 +97,7 @@ impl Admission for AdmissionControl {
                     }
                     None => self.check_gone(*old, member).await?,
                 }
+                check_other_copies(layout, *old)?;
                 tracing::warn!(%old, new = %member.id, address = %member.address, name = member.name,
                     "a new node replaces a member that lost its disk");
                 Ok(false)
@@ -209,14 +218,25 @@ impl AdmissionControl {
     }
 }
 
+/// Rejects the replacement of a member whose data no other member has.
+fn check_other_copies(layout: &Layout, old: NodeId) -> Result<(), Denial> {
+    match (layout.member(old), layout.only_copies(old)) {
+        (Some(Member { name, .. }), buckets @ 1..) => Err(Denial::Refused(format!(
+            "{name} had the only copy of {buckets} buckets, so an empty node can't replace it: start it on its old \
+             directory, or give up that data with `kvs ring remove {name} --accept-loss` and start this node again"
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Rejects a change that would leave too few nodes for the quorum.
 pub(super) fn check_quorum_possible(layout: &Layout, change: &Change) -> Result<(), Denial> {
-    let members = layout.members().len() - layout.leaving().count();
-    let (nodes, quorum) = match change {
-        Change::Leave(_) => (members.saturating_sub(1), layout.quorum()),
-        Change::SetQuorum(quorum) => (members, *quorum),
+    let nodes = match change {
+        Change::Leave(node) => layout.staying(Some(*node)),
+        Change::SetQuorum(_) => layout.staying(None),
         _ => return Ok(()),
     };
+    let (quorum, _) = layout.quorum_after(change);
     let needed = usize::from(quorum.w.max(quorum.r));
     if nodes >= needed {
         return Ok(());

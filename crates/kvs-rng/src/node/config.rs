@@ -57,13 +57,18 @@ pub struct NodeConfig {
     pub join: Vec<String>,
     /// Whether the first seed in `join` bootstraps a cluster once all other seeds have answered that they belong to
     /// none. All nodes can then have the same configuration. Default false.
-    /// It also confirms that a node without seeds is meant to have its own cluster; see
-    /// [`NodeError::FormerCluster`](super::NodeError::FormerCluster).
     pub bootstrap: bool,
+    /// Whether a node without seeds needs [`bootstrap`](Self::bootstrap) to start a new cluster. Then a member that has
+    /// lost its disk can't start an empty one by mistake. Default false.
+    pub requires_bootstrap: bool,
+    /// Whether a node without seeds keeps the cluster that it bootstrapped, even if another one lists it as a member; see
+    /// [`NodeError::FormerCluster`](super::NodeError::FormerCluster). Default false.
+    pub keep_new_cluster: bool,
     /// Whether a new node replaces the member with its name instead of the member at its address, for networks in
     /// which addresses change. Two running nodes must never share a name. Default false.
     pub replace_by_name: bool,
-    /// The replication factor and the write and read quorums. *Bootstrap*, default 1,1,1.
+    /// A fixed replication factor, with the write and read quorums. *Bootstrap*. By default the quorum
+    /// [follows the members](Quorum::for_members). A member that restarts with the current quorum fixes it.
     pub quorum: Option<Quorum>,
     /// Whether to accept a quorum in which a read may miss a write. Default false.
     pub allow_weak_quorum: bool,
@@ -138,6 +143,8 @@ impl NodeConfig {
             advertise: None,
             join: Vec::new(),
             bootstrap: false,
+            requires_bootstrap: false,
+            keep_new_cluster: false,
             replace_by_name: false,
             quorum: None,
             allow_weak_quorum: false,

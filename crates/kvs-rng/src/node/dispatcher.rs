@@ -16,6 +16,7 @@ use super::ring_clock::RingClock;
 use crate::bucket_store::BucketStores;
 use crate::consensus::Consensus;
 use crate::coordinator::Coordinator;
+use crate::layout::Quorum;
 use crate::log::Logs;
 use crate::replica::Replica;
 use crate::transport::Fault;
@@ -25,6 +26,8 @@ use crate::transport::Fault;
 pub(super) struct Dispatcher {
     /// The version that the node reports.
     pub(super) version: String,
+    /// The quorum that the node is configured with.
+    pub(super) quorum: Option<Quorum>,
     pub(super) consensus: OnceLock<Arc<Consensus>>,
     pub(super) clock: OnceLock<Arc<RingClock>>,
     pub(super) keys: Arc<KeysInUse>,

@@ -9,7 +9,7 @@ use thiserror::Error;
 use super::open_ports::Exposed;
 use crate::consensus::{ConsensusError, FoundError, ProposeError, RecoverError};
 use crate::identity::{ClusterId, NodeId};
-use crate::layout::{LayoutError, QuorumError};
+use crate::layout::{LayoutError, Quorum, QuorumError, QuorumSetting};
 use crate::membership::MembershipError;
 use crate::transport::StartError;
 use crate::transport::handshake::HandshakeError;
@@ -112,6 +112,24 @@ pub enum NodeError {
         /// The configured value.
         given: String,
     },
+    /// The configured quorum differs from the cluster's. Nothing changed; not retryable.
+    #[error(
+        "the quorum of this cluster is {found}, not {given}: start the node without that setting; to change the \
+         cluster's quorum, then run `kvs ring quorum {given}`"
+    )]
+    QuorumDiffers {
+        /// The cluster's setting.
+        found: QuorumSetting,
+        /// The configured quorum.
+        given: Quorum,
+    },
+    /// The node has no cluster and no seeds, and [may not](super::NodeConfig::requires_bootstrap) start a new cluster.
+    /// Nothing changed; not retryable.
+    #[error(
+        "the data directory belongs to no cluster: to join one, or to replace a member that lost its disk, give another \
+         member's address with --join; to start a new, empty cluster, pass --bootstrap"
+    )]
+    NoCluster,
     /// The quorum is invalid. Nothing changed; not retryable.
     #[error(transparent)]
     Quorum(#[from] QuorumError),
@@ -161,11 +179,11 @@ pub enum NodeError {
     #[error("announcing this node's name and address: {0}")]
     Update(#[source] ProposeError),
     /// The node bootstrapped a cluster, but another cluster has a member with its name and address. It serves no data. Not
-    /// retryable, except with [`bootstrap`](super::NodeConfig::bootstrap) and no seeds.
+    /// retryable, except with [`keep_new_cluster`](super::NodeConfig::keep_new_cluster) and no seeds.
     #[error(
         "this node started a new cluster on an empty directory, but the cluster at {address} has a member with its name and \
          address: restart it on an empty directory with --join {address}; to keep the new cluster, or to save what was \
-         written to it, restart it with --bootstrap and without --join"
+         written to it, restart it with --keep-new-cluster and without --join"
     )]
     FormerCluster {
         /// The address of a node in the other cluster.

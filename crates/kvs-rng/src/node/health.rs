@@ -21,7 +21,7 @@ use crate::consensus::Consensus;
 use crate::coordinator::Ring;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::{Layout, UPGRADING};
+use crate::layout::{FORMING, Layout, UPGRADING};
 use crate::log::Logs;
 use crate::membership::{Membership, Seen};
 use crate::replica::Condition;
@@ -149,6 +149,9 @@ pub enum Unready {
          nodes has agreed on the time yet; if this persists, correct the clocks or start the nodes that are down"
     )]
     TimeUnconfirmed,
+    /// The cluster is new, and has fewer members than its write quorum.
+    #[error("{FORMING}")]
+    Forming,
 }
 
 fn remedy(error: &DbaError) -> &'static str {
@@ -171,6 +174,7 @@ impl From<Unready> for DbaError {
                 | Unready::AwaitsCopies { .. }
                 | Unready::Upgrading
                 | Unready::TimeUnconfirmed
+                | Unready::Forming
                 | Unready::Ring(_)
                 | Unready::Entities { .. }
                 | Unready::CutOff { .. }
@@ -235,6 +239,7 @@ impl Health {
             store.map_err(Unready::Store),
             self.check_consensus(),
             self.check_split_cluster(),
+            self.check_formed(),
             self.check_links().await,
             ring,
             if self.logs.can_stamp() { Ok(()) } else { Err(Unready::TimeUnconfirmed) },
@@ -253,6 +258,7 @@ impl Health {
         self.check_directory()?;
         self.check_format()?;
         self.check_split_cluster()?;
+        self.check_formed()?;
         if let Some(reason) = self.consensus.status().stopped {
             return Err(Unready::Consensus(reason));
         }
@@ -312,6 +318,11 @@ impl Health {
     fn check_format(&self) -> Result<(), Unready> {
         let is_served = self.ring.coordinator().layout().is_none_or(|layout| layout.is_served());
         if is_served { Ok(()) } else { Err(Unready::Upgrading) }
+    }
+
+    fn check_formed(&self) -> Result<(), Unready> {
+        let is_forming = self.ring.coordinator().layout().is_some_and(|it| it.is_forming());
+        if is_forming { Err(Unready::Forming) } else { Ok(()) }
     }
 
     /// Detects a node that was once started without `--join`, and so bootstrapped its own cluster.

@@ -72,7 +72,7 @@ impl LayoutManager {
             newest,
             version: WatchCell::new(entered.as_ref().map(|layout| layout.version())),
             is_served: AtomicBool::new(entered.as_ref().is_some_and(|layout| layout.is_served())),
-            restricted: AtomicU16::new(entered.as_ref().map_or(0, |it| it.states().restricted())),
+            restricted: AtomicU16::new(entered.as_ref().map_or(0, |it| it.restricted())),
             entered: RwLock::new(entered),
             replica,
             raw: store.vital().raw(),
@@ -143,7 +143,7 @@ impl LayoutManager {
         {
             let mut entered = self.entered.write();
             self.is_served.store(newest.is_served(), Ordering::Release);
-            self.restricted.store(newest.states().restricted(), Ordering::Release);
+            self.restricted.store(newest.restricted(), Ordering::Release);
             *entered = Some(newest.clone());
         }
         // A reader that misses dropped keys must already see the layout that explains it.

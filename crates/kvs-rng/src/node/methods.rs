@@ -61,6 +61,9 @@ pub(super) const DISK: u16 = 17;
 /// Asks for the node's intents. The request says whether it must first take over the buckets without an owner.
 pub(super) const INTENTS: u16 = 18;
 
+/// Asks for the quorum that the node is configured with, if any.
+pub(super) const QUORUM: u16 = 19;
+
 /// Reports the caller's last checkpoint, and asks for the highest one that it has reported.
 pub(super) const CHECKPOINT: u16 = 24;
 

@@ -61,6 +61,7 @@ mod offline;
 mod open_ports;
 mod own_incarnations;
 mod peer_incarnations;
+mod quorum_decision;
 mod read_only;
 mod rebalance_progress;
 mod rebalancer;
@@ -92,7 +93,7 @@ use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, Denial, ProposeError};
 use crate::coordinator::Ring;
 use crate::identity::NodeId;
-use crate::layout::{Change, Forecast, Format, Layout, Member, Quorum};
+use crate::layout::{Change, Forecast, Format, Layout, Member, Quorum, QuorumSetting};
 use crate::log::{Logs, Owners};
 use crate::membership::Membership;
 use crate::replica::Replica;
@@ -352,7 +353,7 @@ impl Node {
         self.stored_format
     }
 
-    /// Changes the ring's quorum. The ring keeps serving while it rebalances to the new replication factor;
+    /// Gives the ring a fixed quorum. The ring keeps serving while it rebalances to the new replication factor;
     /// [`Status::moving`] reports the progress.
     ///
     /// # Errors
@@ -360,12 +361,34 @@ impl Node {
     /// during another rebalance; other errors if members are unreachable or there is no consensus.
     #[boxed]
     pub async fn set_quorum(&self, quorum: Quorum) -> Result<Arc<Layout>, ProposeError> {
-        quorum.check(false).map_err(refused)?;
-        self.change(|| Ok(Change::SetQuorum(quorum))).await
+        self.choose_quorum(QuorumSetting::Fixed(quorum)).await
+    }
+
+    /// Like [`set_quorum`](Self::set_quorum), but can also make the quorum follow the members again.
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// # use kvs_rng::node::{Node, NodeConfig};
+    /// # let mut config = NodeConfig::new("ada", "127.0.0.1:0".parse()?);
+    /// config.quorum = Some("1,1,1".parse()?);
+    /// let node = Node::start(&kvs_core::Store::memory(), config).await?;
+    /// node.choose_quorum(kvs_rng::layout::QuorumSetting::Automatic).await?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// The same as for `set_quorum`.
+    #[boxed]
+    pub async fn choose_quorum(&self, setting: QuorumSetting) -> Result<Arc<Layout>, ProposeError> {
+        if let QuorumSetting::Fixed(quorum) = setting {
+            quorum.check(false).map_err(refused)?;
+        }
+        self.change(|| Ok(setting.into())).await
     }
 
     /// Decommissions a node, whether it is up or down. The ring keeps serving while the node's data moves to the
-    /// others; [`Status::moving`] reports the progress. The node has left once it is no longer a member.
+    /// others; [`Status::moving`] reports the progress. The node has left once it is no longer a member. An automatic
+    /// quorum shrinks if fewer than three members remain.
     ///
     /// # Errors
     /// [`ProposeError::Refused`] if the node is not a member, or too few nodes would remain; [`ProposeError::NotNow`]

@@ -27,6 +27,7 @@ impl Service for Dispatcher {
             methods::SNAPSHOT => started(&self.snapshots)?.handle(&body).await,
             methods::DISK => started(&self.disk)?.handle(&body).await,
             methods::INTENTS => super::transactions::serve(self, &body).await,
+            methods::QUORUM => methods::encode(&self.quorum),
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
             methods::CHECKPOINT => self.checkpoints.serve(from.node, &body),
             methods::LAST_WRITE => {

@@ -42,6 +42,7 @@ use super::layouts::LayoutManager;
 use super::link::{Link, PeerClient, Replicas};
 use super::own_incarnations::OwnIncarnations;
 use super::peer_incarnations::PeerIncarnations;
+use super::quorum_decision::QuorumDecision;
 use super::rebalancer::Rebalancer;
 use super::relay::Relay;
 use super::ring_clock::RingClock;
@@ -57,7 +58,7 @@ use crate::consensus::{self, Consensus, FoundError};
 use crate::coordinator::{Coordinator, Ring};
 use crate::hints::Hints;
 use crate::identity::ClusterId;
-use crate::layout::{Layout, Member};
+use crate::layout::{Layout, MEMBERS_MAX, Member, Quorum, QuorumRule, QuorumSetting};
 use crate::log::{self, Logs};
 use crate::membership::{self, Membership};
 use crate::peers::Layouts;
@@ -92,10 +93,13 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     if let Some(layout) = &stored_layout {
         migration::check_members(&config, layout).await?;
         if layout.members().len() == 1 {
-            // With seeds, `bootstrap` is the usual configuration of a member, and confirms nothing.
-            let is_intended = config.bootstrap && config.join.is_empty();
+            let is_intended = config.keep_new_cluster && config.join.is_empty();
             former_cluster::check_stored(store, is_intended).await?;
         }
+    }
+    let starts_alone = stored_layout.is_none() && config.join.is_empty();
+    if starts_alone && config.requires_bootstrap && !config.bootstrap {
+        return Err(NodeError::NoCluster);
     }
     let mut identity = Identity::next(store, &config.env, &config.cluster_name).await?;
     let id = identity.node;
@@ -119,7 +123,11 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let incarnations = PeerIncarnations::open(store, &replica).await?;
 
     let version = config.version.clone();
-    let dispatcher = Arc::new(Dispatcher { version: version.clone(), ..Dispatcher::default() });
+    let dispatcher = Arc::new(Dispatcher {
+        version: version.clone(),
+        quorum: config.quorum,
+        ..Dispatcher::default()
+    });
     let keys = dispatcher.keys.clone();
     keys.set(&config.gossip_keys);
     let delay = SchedulingDelay::default();
@@ -327,7 +335,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
                 consensus: &consensus,
                 bucket_stores: &bucket_stores,
                 me: &me,
-                check: &|layout| check_settings(&config, layout),
+                check: &|layout| check_joinable(&config, layout),
             };
             match joiner.join(seeds()).await? {
                 Some(layout) => layout,
@@ -343,7 +351,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         identity.save(store).await?;
     }
     let (found, former_cluster) = watch::channel(None);
-    if stored_layout.is_none() && config.join.is_empty() && !config.bootstrap {
+    if starts_alone && !config.keep_new_cluster {
         visitor.advertise = Some(address);
         let check = FormerClusterCheck {
             me: me.clone(),
@@ -358,6 +366,14 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     }
     let announcement = Announcement { consensus: consensus.clone(), layouts: layouts.clone(), me };
     background.extend(announcement.announce().await?);
+    let decision = QuorumDecision {
+        id,
+        configured: config.quorum,
+        client: client.clone(),
+        consensus: consensus.clone(),
+        layouts: layouts.clone(),
+    };
+    background.push(Background::run(decision.run()));
     if !layout.is_served() {
         migration::migrate(id, &consensus, &layouts).await;
         background.push(Background::run(migration::retry(id, consensus.clone(), layouts.clone())));
@@ -487,9 +503,11 @@ async fn bootstrap(
         &config.cluster_name,
         config.hashing.unwrap_or_default(),
         config.virtual_nodes(),
-        config.quorum.unwrap_or_default(),
+        // All seeds have answered, and are about to join.
+        config.quorum.unwrap_or(Quorum::for_members(config.join.len())),
         me,
-    )?;
+    )?
+    .bootstrapped(QuorumRule::of(config.quorum.is_none()));
     let founded = consensus.found(layout).await;
     // An earlier start may have bootstrapped the cluster before it crashed.
     let existing = consensus.layout().borrow().clone();
@@ -516,13 +534,27 @@ fn check_cluster(
     check_settings(config, layout)
 }
 
+/// Checks the settings of a node that is about to join, which may raise an automatic quorum.
+fn check_joinable(config: &NodeConfig, layout: &Layout) -> Result<(), NodeError> {
+    match (layout.quorum_setting(), config.quorum) {
+        (found @ QuorumSetting::Automatic, Some(given))
+            if given != Quorum::for_members(MEMBERS_MAX) =>
+        {
+            Err(NodeError::QuorumDiffers { found, given })
+        }
+        _ => check_settings(config, layout),
+    }
+}
+
 /// Checks that each configured cluster-wide setting matches the layout.
 fn check_settings(config: &NodeConfig, layout: &Layout) -> Result<(), NodeError> {
     let differs = |what, found: String, given: Option<String>| match given {
         Some(given) if given != found => Err(NodeError::Differs { what, found, given }),
         _ => Ok(()),
     };
-    differs("quorum", layout.quorum().to_string(), config.quorum.map(|it| it.to_string()))?;
+    if let Some(given) = config.quorum.filter(|given| *given != layout.quorum()) {
+        return Err(NodeError::QuorumDiffers { found: layout.quorum_setting(), given });
+    }
     let hashing = layout.hashing();
     differs(
         "number of buckets",

@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod address_change;
+mod automatic_quorum;
 mod clocks;
 mod conformance;
 mod disk_loss;

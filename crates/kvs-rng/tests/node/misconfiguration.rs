@@ -211,6 +211,8 @@ async fn a_node_in_its_own_ring_reports_the_other_ring() {
 async fn a_wiped_node_without_seeds_stops_serving() {
     let mut machines = cluster(2, (1, 1, 1)).await;
     machines[0].kill().await;
+    // A flag that is left from the first start confirms nothing.
+    machines[0].config.bootstrap = true;
     let mut wiped = Machine::start(machines[0].config.clone()).await;
     let error = timeout(PATIENCE, wiped.node().failed()).await.unwrap();
     assert!(matches!(error, NodeError::FormerCluster { .. }), "{error}");
@@ -219,12 +221,12 @@ async fn a_wiped_node_without_seeds_stops_serving() {
     wiped.stop().await;
     let mut with_seeds = wiped.config.clone();
     with_seeds.join = vec![machines[1].config.listen.to_string()];
-    with_seeds.bootstrap = true;
+    with_seeds.keep_new_cluster = true;
     for config in [&wiped.config, &with_seeds] {
         let error = crate::support::started(&wiped.store, config).await.err().unwrap();
         assert!(matches!(error, NodeError::FormerCluster { .. }), "{error}");
     }
-    wiped.config.bootstrap = true;
+    wiped.config.keep_new_cluster = true;
     wiped.restart().await;
     wiped.put("greeting", "hello").await;
 }

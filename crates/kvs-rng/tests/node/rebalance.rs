@@ -14,21 +14,21 @@ use crate::support::{
     Machine, all_up, assert_reads, cluster, config, key, until, until_all, write_keys,
 };
 
-const RECORDS: usize = 60;
+pub(crate) const RECORDS: usize = 60;
 const COUNTERS: usize = 12;
 
 fn counter(n: usize) -> String {
     format!("counter {n}")
 }
 
-async fn count_all(machines: &[Machine], expected: u64) {
+pub(crate) async fn count_all(machines: &[Machine], expected: u64) {
     for n in 0..COUNTERS {
         assert_eq!(add(machines, &counter(n)).await, expected, "{}", counter(n));
     }
 }
 
 /// Waits until the rebalance has finished, and all nodes agree that these are the members.
-async fn await_rebalance(machines: &[Machine]) {
+pub(crate) async fn await_rebalance(machines: &[Machine]) {
     let running = machines.iter().filter_map(|machine| machine.node.as_ref());
     let expected: BTreeSet<NodeId> = running.map(Node::id).collect();
     until_all("all data has moved", machines, async |machine| {
@@ -40,7 +40,7 @@ async fn await_rebalance(machines: &[Machine]) {
 }
 
 /// Checks that each node stores exactly the buckets that the layout assigns to it.
-async fn assert_placement(machines: &[Machine], value: &str) {
+pub(crate) async fn assert_placement(machines: &[Machine], value: &str) {
     for machine in machines.iter().filter(|machine| machine.node.is_some()) {
         let layout = machine.node().layout().unwrap();
         let id = machine.node().id();
@@ -87,7 +87,7 @@ fn writing(machine: &Machine, stop: &Arc<AtomicBool>) -> tokio::task::JoinHandle
     })
 }
 
-async fn join(machines: &mut Vec<Machine>, name: &str) {
+pub(crate) async fn join(machines: &mut Vec<Machine>, name: &str) {
     let seeds: Vec<_> = machines.iter().map(|machine| machine.config.listen).collect();
     machines.push(Machine::start(config(name, &seeds)).await);
 }

@@ -16,6 +16,9 @@ use crate::script::Script;
 
 const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
 
+/// The task page that needs no practice cluster.
+const GROWTH_PAGE: &str = "grow.md";
+
 /// Bash functions that check results, and poll more often than a person would. Few buckets keep backups quick.
 const PRELUDE: &str = r#"
 set -e
@@ -32,6 +35,11 @@ prints() { local output; output=$(cat); [[ $output == *"$1"* ]] || fail "$output
 #[test]
 fn the_task_pages_work_in_their_listed_order() {
     run_tasks(task_pages());
+}
+
+#[test]
+fn one_node_grows_to_three() {
+    run_pages([GROWTH_PAGE.to_owned()]);
 }
 
 /// Together with the listed order, this runs each page both before and after every other.
@@ -58,13 +66,13 @@ fn the_http_examples_succeed() {
     run(&(script + all_jobs_succeeded));
 }
 
-/// Returns the pages that the first task page lists, which must be all the others.
+/// Returns the pages that the first task page lists, which must be all the others but [`GROWTH_PAGE`].
 fn task_pages() -> Vec<String> {
     let directory = Path::new(DOCS).join("operating/tasks");
     let text = fs::read_to_string(directory.join("cluster.md")).unwrap();
     let links = text.lines().filter_map(|line| line.strip_prefix("- [")?.split_once("]("));
     let mut pages: Vec<_> = links.map(|(_, page)| page.trim_end_matches(')').to_owned()).collect();
-    assert_eq!(pages.len() + 1, fs::read_dir(directory).unwrap().count(), "{pages:?}");
+    assert_eq!(pages.len() + 2, fs::read_dir(directory).unwrap().count(), "{pages:?}");
     if redis_directory().is_none() {
         skip(Need::Redis, "TEST_REDIS_SERVER is not set");
         pages.retain(|page| page != "move-from-redis.md");
@@ -79,14 +87,17 @@ fn redis_directory() -> Option<PathBuf> {
 
 /// Runs task pages in one shell, on a new practice cluster.
 fn run_tasks(pages: Vec<String>) {
+    run_pages(["cluster.md".to_owned()].into_iter().chain(pages));
+}
+
+fn run_pages(pages: impl IntoIterator<Item = String>) {
     let is_checked = |command: &str| command.starts_with("kvs ") || command.starts_with("curl ");
     let check = |command: &str, comment: &str| match is_checked(command) {
         true => format!("{command} | prints \"{comment}\""),
         false => command.to_owned(),
     };
-    let pages = ["cluster.md".to_owned()].into_iter().chain(pages);
     let script: String =
-        pages.map(|page| script(&format!("operating/tasks/{page}"), check)).collect();
+        pages.into_iter().map(|page| script(&format!("operating/tasks/{page}"), check)).collect();
     run(&script.replace("127.0.0.1", &own_address().ip().to_string()));
 }
 

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::support::{assert_contains, assert_fails, get, stdout_of};
-use crate::{retry, until, until_some};
+use crate::{retry, until, until_contains, until_some};
 
 #[test]
 fn a_joining_node_is_healthy_but_not_ready() {
@@ -52,7 +52,7 @@ fn status_warns_of_fewer_members_than_replicas() {
 #[test]
 fn status_warns_of_unreplicated_data_until_the_quorum_changes() {
     let directory = TempDir::new().unwrap();
-    let first = Node::started_in(directory.path(), "first", &[]);
+    let first = Node::started_in(directory.path(), "first", &["--quorum", "1,1,1"]);
     let seed = first.addresses().rpc.to_string();
     let second = Node::started_in(directory.path(), "second", &["--join", &seed]);
     let status = || String::from_utf8(second.output(&["ring", "status"]).stdout).unwrap();
@@ -76,6 +76,8 @@ fn status_warns_of_unreplicated_data_until_the_quorum_changes() {
         (status().contains("2,2,2") && !status().contains("buckets moved")).then_some(())
     });
     assert_eq!(client.get("greeting").unwrap().as_deref(), Some("hello"));
+    stdout_of(set_quorum("auto"));
+    until_contains("2,2,1", status);
 }
 
 #[test]
@@ -86,9 +88,9 @@ fn a_ring_without_data_grows_without_a_rebalance() {
         cluster.wait_for_all();
         // The node has read the ring's settings once it answers this.
         let joined = cluster.nodes().last().unwrap();
-        crate::until_contains("*2\r\n", || joined.redis("RING.DATABASE"));
+        until_contains("*2\r\n", || joined.redis("RING.DATABASE"));
     }
-    crate::until_contains("version=3 members=3", || cluster[0].log());
+    until_contains("version=3 members=3", || cluster[0].log());
     for node in cluster.nodes() {
         assert_contains(&node.get("/metrics"), &["\nkvs_entity_take_overs_total 0\n"]);
     }

@@ -8,7 +8,7 @@ pub(super) mod rows;
 
 use std::sync::Arc;
 
-use kvs::cluster::{Change, Layout, Node, NodeId, ProposeError, Quorum};
+use kvs::cluster::{Change, Layout, Node, NodeId, ProposeError, QuorumSetting};
 use kvs_frontend::status::disk::ScrubReport;
 use kvs_frontend::status::owned_buckets::OwnedBuckets;
 use kvs_frontend::status::ring_plan::RingPlan;
@@ -20,11 +20,11 @@ use crate::call::Flag::*;
 use crate::call::{Audit, Call, Command, Group, Needs, run};
 use crate::wire::{CommandResult, ErrorReply, Request, is};
 
-/// `RING.QUORUM N,W,R`
+/// `RING.QUORUM N,W,R|AUTO`
 async fn quorum(call: &mut Call, request: Request) -> CommandResult {
     let [_, quorum] = args(request, "ring.quorum")?;
     let quorum = parse_quorum(&quorum)?;
-    let changed = node(call)?.set_quorum(quorum).await;
+    let changed = node(call)?.choose_quorum(quorum).await;
     reply_ok(call, changed)
 }
 
@@ -146,7 +146,7 @@ async fn plan(call: &mut Call, request: Request) -> CommandResult {
         if is(&change, "LEAVE") {
             Change::Leave(find_member(node, &target)?)
         } else if is(&change, "QUORUM") {
-            Change::SetQuorum(parse_quorum(&target)?)
+            parse_quorum(&target)?.into()
         } else {
             return Err(ErrorReply::new(
                 "ERR syntax error: JOIN, LEAVE node, QUORUM n,w,r, or PLACE node [WEIGHT n] [ZONE zone]",
@@ -158,7 +158,7 @@ async fn plan(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-fn parse_quorum(text: &[u8]) -> Result<Quorum, ErrorReply> {
+fn parse_quorum(text: &[u8]) -> Result<QuorumSetting, ErrorReply> {
     let quorum = String::from_utf8_lossy(text).parse();
     quorum.map_err(|error| ErrorReply::new(format!("ERR {error}")))
 }
@@ -299,7 +299,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("RING.PROMOTE", -1, "[LATEST|UNTIL ms|FORCE] [REHEARSAL]",
             "Promotes a standby. Returns the result as JSON, or nil while it is in progress.",
             &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(backups::promote)),
-        Command::new("RING.QUORUM", 2, "n,w,r", "Changes the replication factor and quorums, and starts a rebalance.",
+        Command::new("RING.QUORUM", 2, "n,w,r", "Changes the replication factor and quorums, and starts a rebalance. With AUTO instead of the numbers, they follow the members.",
             &[Admin, NoScript, NoMulti], &[], run!(quorum)),
         Command::new("RING.REMOVE", -2, "node [ACCEPT-LOSS]", "Removes a permanently lost node immediately.",
             &[Admin, NoScript, NoMulti], &[], run!(remove)),

@@ -14,7 +14,7 @@ fn set(layout: &Layout, next: DatabaseStates, job: Option<u64>) -> Result<Layout
 
 #[test]
 fn the_states_keep_their_bytes() {
-    let open = ring_of(1, 4, quorum("1,1,1"));
+    let open = ring_of(1, 4, quorum("2,2,1"));
     let next = open.states().with(Database::ZERO, DatabaseState::Moved { to: ONE });
     let moved = set(&open, next, None).unwrap();
     assert!(moved.encode().ends_with(&[6, 1, 1, 0, 2, 1, 0]));
@@ -24,7 +24,7 @@ fn the_states_keep_their_bytes() {
 #[test]
 fn only_a_restore_uses_the_keys_that_it_loads() {
     let restore = Saver { id: 7, name: Saver::restore_name("kvs", true), absent: BTreeSet::new() };
-    let blocked = ring_of(1, 4, quorum("1,1,1")).apply(&Change::Stop(restore)).unwrap();
+    let blocked = ring_of(1, 4, quorum("2,2,1")).apply(&Change::Stop(restore)).unwrap();
     let next = blocked.states().with_loading(Some(Loading::Prefix(b"a/".to_vec())));
     assert!(set(&blocked, next.clone(), Some(6)).is_err());
     let loading = set(&blocked, next, Some(7)).unwrap();
@@ -68,7 +68,7 @@ fn a_migration_interrupts_a_restore_and_closes_the_keys_that_it_may_have_loaded(
 
 #[test]
 fn a_move_that_is_over_changes_neither_keys_nor_states() {
-    let open = ring_of(1, 4, quorum("1,1,1"));
+    let open = ring_of(1, 4, quorum("2,2,1"));
     let next = open.states().with(Database::ZERO, DatabaseState::Moving { to: ONE });
     let change = StateChange { expected: open.states().clone(), next, job: None };
     let moving = open.with_states(&change).unwrap();

@@ -79,6 +79,25 @@ fn a_migration_raises_the_format_once() {
     assert!(migrated.apply(&Change::Leave(NodeId::from_bytes([1; 16]))).unwrap().is_served());
 }
 
+/// Flag 2^22 announces the quorum's rule, whether it was automatic before a rebalance, and whether the ring is forming.
+#[test]
+fn the_state_of_the_quorum_keeps_its_bytes() {
+    let old = tiny().encode();
+    let forming = tiny().bootstrapped(QuorumRule::Automatic);
+    let new = forming.encode();
+    let flag = old.iter().zip(&new).position(|(old, new)| old != new).unwrap();
+    assert_eq!(new, [&old[..flag], &[0x88, 0x80, 0x80, 2], &old[flag + 1..], &[1, 0, 1]].concat());
+    assert_eq!(Layout::decode(&new).as_ref(), Ok(&forming));
+
+    let fixed = forming.apply_in_stages(&Change::SetQuorum(quorum("1,1,1"))).unwrap();
+    assert!(fixed.encode().ends_with(&[0, 1, 0]));
+    // Earlier releases stored one copy in the same way whether or not the operator had asked for it.
+    let one = tiny().apply(&Change::SetQuorum(quorum("1,1,1"))).unwrap();
+    let stated = one.encode();
+    let unstated = [&stated[..flag], &[8], &stated[flag + 4..stated.len() - 3]].concat();
+    assert_eq!(Layout::decode(&unstated), Ok(one.bootstrapped(QuorumRule::Undecided)));
+}
+
 /// Variants keep their numbers, so that proposals from other releases decode.
 #[test]
 fn changes_keep_their_bytes() {
@@ -118,6 +137,8 @@ fn changes_keep_their_bytes() {
         ),
         (Change::Keep { saver: 7 }, "0b07".to_owned()),
         (Change::Resume { saver: 7 }, "0c07".to_owned()),
+        (Change::AutomaticQuorum, "0e".to_owned()),
+        (Change::DecideQuorum { of: 7, is_automatic: true }, "0f0701".to_owned()),
     ] {
         assert_eq!(binary::to_vec(&change).unwrap(), hex(&bytes), "{change:?}");
         assert_eq!(binary::from_bytes::<Change>(&hex(&bytes)).unwrap(), change);

@@ -1,4 +1,5 @@
 mod access;
+mod automatic_quorum;
 mod bounds;
 mod bytes;
 mod changes;

@@ -15,7 +15,7 @@ fn with(text: &str, members: &[Member]) -> Layout {
 }
 
 /// Advances all buckets at stage `from` to `to`.
-fn all_on(layout: &Layout, from: Stage, to: Stage) -> Layout {
+pub(super) fn all_on(layout: &Layout, from: Stage, to: Stage) -> Layout {
     let steps = layout.buckets().filter(|bucket| layout.stage(*bucket) == from);
     let steps = steps.map(|bucket| (bucket, to)).collect();
     layout.apply(&Change::MoveOn { of: layout.version(), steps }).unwrap()
@@ -196,7 +196,7 @@ fn a_node_can_be_removed_while_lists_shrink() {
 }
 
 /// Settles the first nine buckets, and makes nine more joint.
-fn begun(copying: &Layout) -> Layout {
+pub(super) fn begun(copying: &Layout) -> Layout {
     let steps = |layout: &Layout, buckets: Range<u32>, stage| {
         let steps = buckets.map(|bucket| (Bucket(bucket), stage)).collect();
         layout.apply(&Change::MoveOn { of: layout.version(), steps }).unwrap()
@@ -317,7 +317,7 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         1 => (0..8_u8).prop_map(Step::Remove),
-        2 => (0..12_u8).prop_map(Step::Reshape),
+        2 => (0..13_u8).prop_map(Step::Reshape),
         8 => (any::<u64>(), 0..3_u8).prop_map(|(some, to)| Step::MoveOn(some, to)),
         1 => Just(Step::Cancel),
     ]
@@ -334,8 +334,8 @@ fn next(layout: &Layout, step: &Step) -> Result<Layout, LayoutError> {
             None => layout.apply_in_stages(&Change::Join(node(*number))),
         },
         Step::Reshape(number) => {
-            let quorums = ["1,1,1", "3,2,2", "3,3,1", "4,3,2"];
-            layout.apply_in_stages(&Change::SetQuorum(quorum(quorums[usize::from(number % 4)])))
+            let setting = ["1,1,1", "3,2,2", "3,3,1", "4,3,2", "auto"][usize::from(number - 8)];
+            layout.apply_in_stages(&setting.parse::<QuorumSetting>().unwrap().into())
         }
         Step::MoveOn(some, to) => {
             let (from, to) = match to {
@@ -361,8 +361,11 @@ proptest! {
     /// Every write quorum in one version overlaps every read quorum in the next, and vice versa, unless the bucket is
     /// unchanged.
     #[test]
-    fn quorums_of_neighbouring_versions_meet(steps in prop::collection::vec(step(), 1..40), some: u64) {
-        let mut layout = with("3,2,2", &[node(1), node(2), node(3)]);
+    fn quorums_of_neighbouring_versions_meet(steps in prop::collection::vec(step(), 1..40), some: u64, grows: bool) {
+        let mut layout = match grows {
+            true => super::automatic_quorum::automatic(1),
+            false => with("3,2,2", &[node(1), node(2), node(3)]),
+        };
         for step in &steps {
             let Ok(newer) = next(&layout, step) else { continue };
             prop_assert_eq!(newer.version(), layout.version() + 1);

@@ -107,6 +107,7 @@ impl Node {
     /// Too few replicas of some bucket took part, a restore is replacing the data, or a standby is applying entries. The call may be retried.
     #[boxed]
     pub async fn take_snapshot(&self) -> Result<Option<u64>> {
+        self.layout().map_or(Ok(()), |layout| layout.check_formed())?;
         if let Some(restore) = self.restore() {
             return Err(DbaError::Restoring { reason: restore.to_string() });
         }

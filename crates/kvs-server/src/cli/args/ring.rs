@@ -2,7 +2,7 @@
 
 use clap::{ArgGroup, Args, Subcommand};
 use kvs::Database;
-use kvs::cluster::Quorum;
+use kvs::cluster::QuorumSetting;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RingCommand {
@@ -18,9 +18,9 @@ pub(crate) enum RingCommand {
     Plan(PlanCommand),
     /// Change the quorum, and rebalance data if the replica count changes
     Quorum {
-        /// Replica count, write quorum and read quorum, e.g. 3,2,2
+        /// Replica count, write quorum and read quorum, e.g. 3,2,2; or `auto` to follow the members
         #[arg(value_name = "N,W,R")]
-        quorum: Quorum,
+        quorum: QuorumSetting,
     },
     /// Decommission a node, whether it is up or down
     ///
@@ -147,8 +147,8 @@ pub(crate) enum PlanCommand {
     },
     /// Plan a change of the quorum
     Quorum {
-        /// Replica count, write quorum and read quorum, e.g. 3,2,2
+        /// Replica count, write quorum and read quorum, e.g. 3,2,2; or `auto` to follow the members
         #[arg(value_name = "N,W,R")]
-        quorum: Quorum,
+        quorum: QuorumSetting,
     },
 }

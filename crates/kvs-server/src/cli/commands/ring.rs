@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvs::Database;
 use kvs::client::Connection;
-use kvs::cluster::{self, Quorum};
+use kvs::cluster::{self, QuorumSetting};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::status::disk::MemberDisk;
 use kvs_frontend::status::ring_plan::{MemberPlan, RingPlan};
@@ -156,13 +156,17 @@ async fn redis_database(
     )
 }
 
-async fn set_quorum(connect: &ConnectArgs, quorum: Quorum, out: &mut Output) -> Result {
+async fn set_quorum(connect: &ConnectArgs, quorum: QuorumSetting, out: &mut Output) -> Result {
     connect.open_one().await?.set_quorum(&quorum.to_string()).await?;
+    let json = match quorum {
+        QuorumSetting::Automatic => json!(quorum.to_string()),
+        QuorumSetting::Fixed(quorum) => json!(quorum),
+    };
     out.line(
         format!(
             "the quorum is changing to {quorum}; `kvs ring status` shows the rebalance progress"
         ),
-        &json!({ "quorum": quorum }),
+        &json!({ "quorum": json }),
     )
 }
 

@@ -107,7 +107,9 @@ impl Standby {
             1 => node.store().raw().holds(RowKind::Replica).await?,
             _ => kvs.keys(b"").try_next().await?.is_some(),
         };
-        if has_records || layout.is_stopped_primary() || names.try_next().await?.is_some() {
+        // A forming ring has no data, and refuses to list it.
+        let has_data = has_records || !layout.is_forming() && names.try_next().await?.is_some();
+        if has_data || layout.is_stopped_primary() {
             return Ok(false);
         }
         let state = layout.shipping().clone();
