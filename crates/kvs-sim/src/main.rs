@@ -61,6 +61,11 @@ struct Cli {
     /// Run three nodes briefly, without the seed's crashes, partitions and workloads. It tries more bad disks in the same time.
     #[arg(long, conflicts_with_all = ["without", "nodes"])]
     short: bool,
+    /// Start with one node and no configured quorum, and let the others join. By default, some seeds do, unless another option
+    /// selects the cluster or its faults.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(conflicts_with_all = ["without", "nodes", "short", "bad_disk", "shipping", "during", "during_any"])]
+    growing: Option<bool>,
     /// Print every operation and the nodes' logs (filtered by `RUST_LOG`).
     #[arg(long)]
     verbose: bool,
@@ -71,8 +76,16 @@ impl Cli {
         self.shipping || self.during_any && self.without.is_none() && Shipping::is_drawn(seed)
     }
 
+    fn grows(&self, seed: u64) -> bool {
+        let has_cluster = self.without.is_some() || self.nodes.is_some() || self.short;
+        let has_faults = self.bad_disk.is_some() || self.shipping;
+        let is_free = !has_cluster && !has_faults && self.operations(seed).is_empty();
+        self.growing.unwrap_or(is_free && Scenario::draws_growth(seed))
+    }
+
     fn has_bad_disk(&self, seed: u64) -> bool {
-        self.bad_disk.unwrap_or(self.without.is_none() && Scenario::draws_bad_disk(seed))
+        let may_have_one = self.without.is_none() && !self.grows(seed);
+        self.bad_disk.unwrap_or(may_have_one && Scenario::draws_bad_disk(seed))
     }
 
     fn has_http(&self, seed: u64) -> bool {
@@ -109,6 +122,7 @@ fn main() -> ExitCode {
         let start = clock.monotonic();
         let mut scenario = match cli.short {
             true => Scenario::short(seed),
+            false if cli.grows(seed) => Scenario::growing(seed),
             false => Scenario::new(seed, cli.nodes.map(usize::from)).without(cli.without),
         };
         let operations = cli.operations(seed);
@@ -244,10 +258,11 @@ fn print_violations(run: &Run, cli: &Cli) {
         cli.read_only_standby.map_or(String::new(), |it| format!(" --read-only-standby={it}"));
     let slow_reads = if cli.slow_reads { " --slow-reads" } else { "" };
     let short = if cli.short { " --short" } else { "" };
+    let growing = cli.growing.map_or(String::new(), |it| format!(" --growing={it}"));
     let http = cli.http.map_or(String::new(), |it| format!(" --http={it}"));
     let bad_disk = cli.bad_disk.map_or(String::new(), |it| format!(" --bad-disk={it}"));
     println!(
-        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{incident}{read_only}{bad_disk}{slow_reads}{http}{short} --verbose"
+        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads}{shipping}{incident}{read_only}{bad_disk}{slow_reads}{http}{short}{growing} --verbose"
     );
 }
 

@@ -53,7 +53,8 @@ pub(super) fn config(
     config.zone = world.scenario.zone_of(index);
     if index == 0 {
         // The quorum may have changed by a later start.
-        config.quorum = (start == 0).then_some(world.scenario.quorum);
+        let is_fixed = start == 0 && !world.scenario.has_automatic_quorum;
+        config.quorum = is_fixed.then_some(world.scenario.quorum);
         config.hashing = Some(Hashing::new(32, BUCKETS)?);
         config.virtual_nodes = Some(VIRTUAL_NODES);
     } else {

@@ -4,6 +4,7 @@ mod drills;
 mod driver;
 mod expiry;
 mod faults;
+mod growth;
 mod incidents;
 mod replays;
 mod stages;

@@ -40,6 +40,7 @@ impl Driver<'_> {
         self.start_shipping()?;
         self.inject_faults()?;
         self.recover()?;
+        self.check_growth()?;
         self.transfer_big_bucket()?;
         self.read()?;
         if checks_expiry {

@@ -6,6 +6,7 @@ mod clients;
 mod clocks;
 mod drill;
 mod fault;
+mod growth;
 mod operations;
 mod operator;
 mod plan;
@@ -60,6 +61,8 @@ pub struct Scenario {
     pub expires: bool,
     /// The number of replicas, and the write and read quorums.
     pub quorum: Quorum,
+    /// Whether no node is configured with that quorum, so that it follows the members.
+    pub has_automatic_quorum: bool,
     /// Whether each write is synced before it is acknowledged.
     pub durable: bool,
     /// The number of clients per node.
@@ -161,6 +164,7 @@ impl Scenario {
             zones,
             expires: expires || goes_back,
             quorum,
+            has_automatic_quorum: false,
             durable,
             clients,
             read_lease: Duration::from_millis(read_lease),
@@ -192,6 +196,7 @@ impl Scenario {
             zones: 0,
             expires: false,
             quorum: Quorum { n: 3, w: 2, r: 2 },
+            has_automatic_quorum: false,
             durable: false,
             clients: 2,
             read_lease: Duration::ZERO,

@@ -58,6 +58,7 @@ macro_rules! in_parts {
 
 // These come after the macro, which they use.
 mod cross_bucket;
+mod growth;
 mod shipping;
 
 /// Runs a seed with all its workloads, and asserts that the cluster was correct and made progress.
