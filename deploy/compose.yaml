@@ -11,7 +11,6 @@ x-node: &node
     - --join=kvs1:4343,kvs2:4343,kvs3:4343
     - --bootstrap
     - --replace-by-name
-    - --quorum=3,2,2
     - --rpc-addr=0.0.0.0:4343
     - --resp-addr=0.0.0.0:6380
     - --http-addr=0.0.0.0:8343

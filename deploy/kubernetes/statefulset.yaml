@@ -63,7 +63,6 @@ spec:
             - --join=kvs-0.kvs-nodes:4343,kvs-1.kvs-nodes:4343,kvs-2.kvs-nodes:4343
             - --bootstrap
             - --replace-by-name
-            - --quorum=3,2,2
             - --advertise-addr=$(POD_IP):4343
             - --rpc-addr=0.0.0.0:4343
             - --resp-addr=0.0.0.0:6380

@@ -55,7 +55,7 @@ def check_templates() -> None:
         "image.repository=": "set image.repository",
         "trustedNetwork=false": "clear text",
         "replica=5": "replica",
-        "replicas=2": "needs 3 pods",
+        r"replicas=2,quorum=3\,2\,2": "needs 3 pods",
         "safeToStop.podSeconds=-1": "podSeconds",
         "backup.to=/backups": "backup.claim",
         "backup.continuous=true": "backup.to",
@@ -72,7 +72,7 @@ def check_templates() -> None:
     assert "{'name': 'KVS_BACKUP_KEY_FILE', 'value': '/backup-key/backup.key'}" in encrypted
     assert render({})["StatefulSet"]["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] > 365 * 86_400
     assert "Role" not in render({"restartJob": {"image": ""}})
-    assert "Role" not in render({"replicas": 1, "quorum": "1,1,1"})
+    assert "Role" not in render({"replicas": 1})
 
 
 def check_restart_job(objects: Object) -> None:

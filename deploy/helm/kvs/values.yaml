@@ -10,8 +10,9 @@ image:
 
 # Before you lower this, run `kvs ring leave` for the last pod.
 replicas: 3
-# N,W,R of a new cluster: replicas of each key, write quorum and read quorum.
-quorum: 3,2,2
+# A fixed N,W,R for a new cluster: replicas of each key, write quorum and read quorum. By default the quorum follows the
+# pods, and is 3,2,2 from the third.
+quorum: ""
 
 safeToStop:
   # How long a stopping pod waits until `kvs ring status` shows `safe to stop  yes`. Then it stops anyway. 0 turns the wait off.

@@ -82,13 +82,8 @@ fn up(metadata: &Metadata, dir: &Path, options: &UpOptions) -> Result {
 
 fn start_all(program: &Path, plan: &Plan, options: &UpOptions) -> Result {
     let patience = Duration::from_secs(options.patience);
-    let is_new = process::needs_bootstrap(plan);
-    for (index, node) in plan.nodes().enumerate() {
+    for node in plan.nodes() {
         process::start(program, plan, &node)?;
-        if index == 0 && is_new {
-            // The other nodes need a running member to join.
-            ready::wait(&node, "/healthz", patience)?;
-        }
     }
     for node in plan.nodes() {
         eprintln!("waiting for {} …", node.name);

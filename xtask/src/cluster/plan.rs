@@ -28,7 +28,8 @@ pub(super) struct Plan {
 #[serde(deny_unknown_fields)]
 pub(super) struct Settings {
     pub(super) nodes: u16,
-    pub(super) quorum: String,
+    /// `None` if the quorum follows the members.
+    pub(super) quorum: Option<String>,
     pub(super) backend: Backend,
     pub(super) base_port: u16,
     pub(super) args: Vec<String>,
@@ -55,15 +56,9 @@ pub(super) struct Node {
 
 impl Settings {
     fn new(options: &UpOptions) -> Self {
-        let nodes = options.nodes.unwrap_or(3);
-        let quorum = match nodes {
-            1 => "1,1,1",
-            2 => "2,2,1",
-            _ => "3,2,2",
-        };
         Self {
-            nodes,
-            quorum: options.quorum.clone().unwrap_or_else(|| quorum.to_owned()),
+            nodes: options.nodes.unwrap_or(3),
+            quorum: options.quorum.clone(),
             backend: options.backend.unwrap_or(Backend::Rocksdb),
             base_port: options.base_port.unwrap_or(BASE_PORT),
             args: options.args.clone(),
@@ -74,7 +69,7 @@ impl Settings {
     fn conflicting_flag(&self, options: &UpOptions) -> Option<&'static str> {
         let same = |differs: bool, flag| differs.then_some(flag);
         same(options.nodes.is_some_and(|nodes| nodes != self.nodes), "--nodes")
-            .or(same(options.quorum.as_ref().is_some_and(|it| *it != self.quorum), "--quorum"))
+            .or(same(options.quorum.is_some() && options.quorum != self.quorum, "--quorum"))
             .or(same(options.backend.is_some_and(|it| it != self.backend), "--backend"))
             .or(same(options.base_port.is_some_and(|it| it != self.base_port), "--base-port"))
             .or(same(
@@ -105,7 +100,7 @@ impl Plan {
                  delete it with `cargo xtask cluster down --wipe`, or choose another directory with --dir",
                 dir.display(),
                 settings.nodes,
-                settings.quorum,
+                settings.quorum.as_deref().unwrap_or("auto"),
                 settings.backend.name(),
                 settings.base_port
             )));
@@ -224,8 +219,6 @@ mod tests {
         assert_eq!(ports, (4343..4343 + 15).collect::<Vec<_>>());
         assert_eq!(plan.node(5).unwrap().name, "n5");
         assert!(plan.node(0).is_err() && plan.node(6).is_err());
-        let quorums = [1, 2, 3, 7].map(|nodes| Settings::new(&options(Some(nodes), None)).quorum);
-        assert_eq!(quorums, ["1,1,1", "2,2,1", "3,2,2", "3,2,2"]);
         let high = Plan { settings: Settings::new(&options(Some(2), Some(65_531))), ..plan };
         assert!(high.check_port_range().is_err());
     }

@@ -32,9 +32,11 @@ pub(super) fn start(program: &Path, plan: &Plan, node: &Node) -> Result {
         command.args([flag, &format!("127.0.0.1:{port}")]);
     }
     let settings = &plan.settings;
-    command.args(["--backend", settings.backend.name(), "--quorum", &settings.quorum]);
-    for other in seeds(plan, node) {
-        command.args(["--join", &format!("127.0.0.1:{}", other.rpc)]);
+    command.args(["--backend", settings.backend.name(), "--bootstrap"]);
+    command.args(settings.quorum.iter().flat_map(|quorum| ["--quorum", quorum]));
+    // With all nodes as seeds, any node can rejoin after losing its data, and the first bootstraps only if all are empty.
+    for seed in plan.nodes() {
+        command.args(["--join", &format!("127.0.0.1:{}", seed.rpc)]);
     }
     command.args(&settings.args).stdin(Stdio::null()).stdout(log).stderr(err);
     // Use a separate process group, so that Ctrl-C doesn't reach the node.
@@ -47,19 +49,6 @@ pub(super) fn start(program: &Path, plan: &Plan, node: &Node) -> Result {
     let has_exited = |child: &mut Child| !matches!(child.try_wait(), Ok(None));
     ready::until(START_TIMEOUT, || running(node).is_some() || has_exited(&mut child));
     Ok(())
-}
-
-/// Returns whether the first node still has to bootstrap the cluster, because no other node has ever run.
-pub(super) fn needs_bootstrap(plan: &Plan) -> bool {
-    plan.nodes().skip(1).all(|node| !node.data.exists())
-}
-
-/// Returns the seed nodes for `node`: all others, so that it can rejoin after losing its data whichever nodes are down.
-/// The first node of a new cluster has none, and bootstraps it.
-fn seeds(plan: &Plan, node: &Node) -> impl Iterator<Item = Node> {
-    let is_first = plan.nodes().next().is_some_and(|first| first.name == node.name);
-    let bootstraps = is_first && needs_bootstrap(plan);
-    plan.nodes().filter(move |other| !bootstraps && other.name != node.name)
 }
 
 /// Returns the node's process id, if it is running.

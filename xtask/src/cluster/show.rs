@@ -50,9 +50,9 @@ fn state(node: &Node) -> (String, &'static str) {
 }
 
 fn connection_hints(plan: &Plan, program: &Path) -> String {
-    let (kvs, quorum) = (program.display(), &plan.settings.quorum);
+    let kvs = program.display();
     let connect = |node: &Node| format!("--connect {}", at(node.resp));
-    let mut text = format!("\nAll nodes are ready, with quorum {quorum}:\n\n{}", table(plan));
+    let mut text = format!("\nAll nodes are ready:\n\n{}", table(plan));
     text += "\nConnect to any node:\n\n";
     for node in plan.nodes() {
         let _ = writeln!(text, "  redis-cli -p {}    # {}", node.resp, node.name);

@@ -70,9 +70,11 @@ impl Node {
         command.arg("serve").arg("--data-dir").arg(directory.path());
         command.args(["--node-name", &rpc.to_string(), "--rpc-addr", &rpc.to_string()]);
         command.args(["--resp-addr", &resp.to_string(), "--http-addr", &http.to_string()]);
-        if let Some(member) = member {
-            command.args(["--join", &member.to_string()]);
-        }
+        match member {
+            Some(member) => command.args(["--join", &member.to_string()]),
+            // Unlike the flag, the variable also suits a release that doesn't know it.
+            None => command.env("KVS_BOOTSTRAP", "true"),
+        };
         if let Some(threads) = program.threads {
             command.env(THREADS_VARIABLE, threads.to_string());
         } else if !flags.contains(&SINGLE_NODE) {

@@ -85,13 +85,19 @@ pub(super) struct Settings {
     #[arg(value_delimiter = ',', action = ArgAction::Append)]
     pub(super) join: Vec<String>,
     /// Let the first node in --join start a new cluster, once all of them have answered and none belongs to a cluster.
-    /// All nodes can then use the same command line. Without --join, keep a new cluster even if another one lists this node
-    /// [default: false]
+    /// All nodes can then use the same command line. Without --join, start a new cluster on an empty data directory;
+    /// a node with a cluster key or TLS between nodes does that only with this flag [default: false]
     #[arg(long, env = "KVS_BOOTSTRAP", hide_env_values = true)]
     #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
     #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[arg(action = ArgAction::Set, default_value = "false")]
     pub(super) bootstrap: bool,
+    /// Without --join, keep a new cluster even if another one lists this node as a member [default: false]
+    #[arg(long, env = "KVS_KEEP_NEW_CLUSTER", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(action = ArgAction::Set, default_value = "false")]
+    pub(super) keep_new_cluster: bool,
     /// On an empty data directory, replace the member with this node's name instead of the member at its address. For
     /// containers, whose addresses change [default: false]
     #[arg(long, env = "KVS_REPLACE_BY_NAME", hide_env_values = true)]
@@ -99,7 +105,8 @@ pub(super) struct Settings {
     #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[arg(action = ArgAction::Set, default_value = "false")]
     pub(super) replace_by_name: bool,
-    /// Replica count, write quorum and read quorum of a new cluster [default: 1,1,1]
+    /// Fixed replica count, write quorum and read quorum of a new cluster [default: 1,1,1 on one node, 2,2,1 on two,
+    /// 3,2,2 on more]
     #[arg(long, env = "KVS_QUORUM", hide_env_values = true, value_name = "N,W,R")]
     pub(super) quorum: Option<Quorum>,
     /// Allow a quorum with R + W <= N or W <= N/2, in which reads or writes may miss an acknowledged write
@@ -426,6 +433,9 @@ impl Settings {
         node.advertise = self.advertise_addr.as_deref().map(resolve_advertised).transpose()?;
         node.join = self.join.clone();
         node.bootstrap = self.bootstrap;
+        // A node with these secrets is meant to have peers, so an empty directory may be a lost disk.
+        node.requires_bootstrap = self.cluster_key_file.is_some() || self.tls_cert.is_some();
+        node.keep_new_cluster = self.keep_new_cluster;
         node.replace_by_name = self.replace_by_name;
         node.quorum = self.quorum;
         node.allow_weak_quorum = self.allow_weak_quorum;

@@ -1,7 +1,6 @@
 //! Disks that hang while their nodes keep running. `disk_stall.c` injects the fault.
 
 use std::fs;
-use std::process::Command;
 
 use redis::cmd;
 use serde_json::Value;
@@ -11,7 +10,7 @@ use crate::cluster::{Cluster, start_together};
 use crate::load::Written;
 use crate::node::Node;
 use crate::raw::Raw;
-use crate::support::{assert_contains, basic_auth, stdout_of, write};
+use crate::support::{assert_contains, basic_auth};
 use crate::{until_contains, until_some, until_true};
 
 /// Enough for every bucket to have some.
@@ -22,14 +21,8 @@ const STALLED: &str = "this node's disk has stalled";
 /// Gives a stopped node a disk that can hang, and this many worker threads.
 fn prepare(node: &mut Node, workers: u32) {
     let directory = node.directory().canonicalize().unwrap();
-    let library = directory.join("disk_stall.so");
-    if !library.exists() {
-        let source = write(&directory, "disk_stall.c", include_str!("disk_stall.c"));
-        let flags = ["-shared", "-fPIC", &source, "-ldl", "-o"];
-        stdout_of(Command::new("cc").args(flags).arg(&library).output().unwrap());
-    }
+    node.preload("disk_stall", include_str!("disk_stall.c"));
     node.variables.extend([
-        ("LD_PRELOAD", library.display().to_string()),
         ("HUNG_DISK", directory.join(&node.name).display().to_string()),
         ("TOKIO_WORKER_THREADS", workers.to_string()),
     ]);

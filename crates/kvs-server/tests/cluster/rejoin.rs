@@ -7,6 +7,9 @@ use kvs_testkit::copy_directory;
 use crate::client::members;
 use crate::cluster::Cluster;
 use crate::load::{Load, Written};
+use crate::node::Node;
+use crate::raw::Raw;
+use crate::support::assert_contains;
 use crate::until_contains;
 
 #[test]
@@ -59,7 +62,7 @@ fn a_wiped_node_without_join_is_not_readmitted() {
         assert!(!cluster[0].wait_for_exit().success());
     }
     cluster[0].wait_for_log("has a member with its name and address");
-    cluster[0].flags.push("--bootstrap".to_owned());
+    cluster[0].flags.push("--keep-new-cluster".to_owned());
     cluster[0].start();
     cluster[0]
         .wait_for_ring("the wiped node did not bootstrap a ring", |ring| members(ring).len() == 1);
@@ -72,6 +75,36 @@ fn a_wiped_node_without_join_is_not_readmitted() {
     written.assert_readable_on(&cluster.resp_addrs()[1..]);
     // The new cluster has one node, which is too few for its quorum.
     assert_eq!(cluster[0].client().ring().unwrap()["state"], "no_quorum");
+}
+
+#[test]
+fn a_wiped_node_with_a_cluster_key_starts_no_cluster() {
+    let mut node = Node::temporary(&[]);
+    node.add_file("--cluster-key-file", "key", "the key of this cluster");
+    // Only the first start has `--bootstrap`.
+    for _ in 0..2 {
+        node.start();
+        node.kill();
+    }
+    node.wipe();
+    node.spawn();
+    assert!(!node.wait_for_exit().success());
+    assert_contains(&node.log(), &["belongs to no cluster", "--join", "--bootstrap"]);
+}
+
+/// Until its former peers call, a wiped first node is such a cluster.
+#[test]
+fn a_new_cluster_refuses_commands_until_a_write_quorum_has_joined() {
+    let first = Node::started(&["--quorum", "3,2,2"]);
+    let connections = ["GET coins", "SET coins 1", "KEYS *"]
+        .map(|command| Raw::send(first.addresses().resp, &format!("{command}\r\nQUIT")));
+    for connection in connections {
+        assert_contains(&connection.rest(), &["-UNAVAILABLE ", "serves no data"]);
+    }
+    assert_contains(&first.get("/servez"), &["HTTP/1.1 503 ", "serves no data"]);
+
+    let _second = Node::started(&["--join", &first.addresses().rpc.to_string()]);
+    until_contains(":1\r\n", || first.redis("SET coins 1\r\nEXISTS coins"));
 }
 
 /// A stale copy of a data directory lacks the node's later versions. If the node continued from it, it would reuse

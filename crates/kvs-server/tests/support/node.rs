@@ -43,6 +43,10 @@ pub(crate) struct Node {
     /// The number of buckets of a cluster that its first start bootstraps, unless a flag sets it. `None` is the server's
     /// default, which makes rebalances, scans and backups much slower.
     pub(crate) buckets: Option<u32>,
+    /// Whether its next start gets `--bootstrap` if it needs that to start a cluster. Only the first one does.
+    pub(crate) may_bootstrap: bool,
+    /// Whether it keeps the server's default instead of getting `--durability=interval`.
+    pub(crate) has_default_durability: bool,
     /// Takes the place of the log file and of stdout in the next run.
     pub(crate) output: Option<PipeWriter>,
     log: PathBuf,
@@ -69,6 +73,8 @@ impl Node {
             variables: Vec::new(),
             open_files: None,
             buckets: Some(64),
+            may_bootstrap: true,
+            has_default_durability: false,
             output: None,
             log: directory.join(format!("{name}.log")),
             addresses,
@@ -123,16 +129,28 @@ impl Node {
         path
     }
 
+    /// Compiles the C `source` of a library once per directory, and preloads that into the node's next runs.
+    pub(crate) fn preload(&mut self, name: &str, source: &str) {
+        let library = self.directory().canonicalize().unwrap().join(format!("{name}.so"));
+        if !library.exists() {
+            let source = write(self.directory(), &format!("{name}.c"), source);
+            let flags = ["-shared", "-fPIC", &source, "-ldl", "-o"];
+            stdout_of(Command::new("cc").args(flags).arg(&library).output().unwrap());
+        }
+        self.variables.push(("LD_PRELOAD", library.display().to_string()));
+    }
+
     /// Starts the process without waiting for it. A restarted node reuses its addresses.
     pub(crate) fn spawn(&mut self) {
         assert!(self.child.is_none(), "{} is running", self.name);
         let log = File::options().create(true).append(true).open(&self.log).unwrap();
         let Addresses { rpc, resp, http } = &self.addresses;
         let limit = self.open_files.map_or(String::new(), |limit| format!("ulimit {limit} && "));
-        let joins = self.flags.iter().any(|flag| flag == "--join");
+        let has = |name: &str| self.flags.iter().any(|flag| flag == name);
+        let (joins, is_protected) = (has("--join"), has("--cluster-key-file") || has("--tls-cert"));
+        let bootstraps = std::mem::take(&mut self.may_bootstrap) && is_protected && !joins;
         // Many nodes run at once, and their syncs would wait for each other.
-        let has_durability =
-            self.flags.iter().any(|flag| flag == "--durability" || flag == "--config");
+        let has_durability = self.has_default_durability || has("--durability") || has("--config");
         let buckets = self.buckets.take().filter(|_| !joins);
         let (stdout, stderr) = match self.output.take() {
             Some(pipe) => (pipe.try_clone().unwrap().into(), pipe.into()),
@@ -153,6 +171,7 @@ impl Node {
             .env_remove("KVS_LOG")
             .env_remove("KVS_PASSWORD_FILE")
             .envs(buckets.map(|buckets| ("KVS_BUCKETS", buckets.to_string())))
+            .envs(bootstraps.then_some(("KVS_BOOTSTRAP", "true")))
             .envs(self.variables.clone())
             .current_dir(&self.working_dir)
             .stdin(Stdio::null())

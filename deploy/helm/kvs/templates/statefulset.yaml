@@ -60,7 +60,9 @@ spec:
             - --join={{ include "kvs.seeds" . }}
             - --bootstrap
             - --replace-by-name
-            - --quorum={{ .Values.quorum }}
+            {{- with .Values.quorum }}
+            - --quorum={{ . }}
+            {{- end }}
             - --advertise-addr=$(POD_IP):4343
             - --rpc-addr=0.0.0.0:4343
             - --resp-addr=0.0.0.0:6380
