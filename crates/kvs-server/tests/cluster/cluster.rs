@@ -38,6 +38,16 @@ impl Cluster {
         Self::bootstrap(directory, vec![node])
     }
 
+    /// Starts `count` nodes whose only flags are their addresses and `--join`, after `prepare` has seen each.
+    pub(crate) fn start_without_quorum(count: usize, prepare: impl Fn(&mut Node)) -> Self {
+        let Self { mut nodes, directory } = Self::stopped(count);
+        for node in &mut nodes {
+            node.flags.clear();
+            prepare(node);
+        }
+        Self::bootstrap(directory, nodes)
+    }
+
     /// Starts a cluster in an existing directory.
     pub(crate) fn start_in(directory: TempDir, count: usize, flags: &[&str]) -> Self {
         Self::start_with(directory, count, |_, _| flags.iter().map(ToString::to_string).collect())

@@ -69,6 +69,8 @@ mod packages;
 mod partitions;
 mod point_in_time;
 mod pops;
+#[cfg(all(target_os = "linux", feature = "rocksdb"))]
+mod power_failure;
 mod prizes;
 mod proxy;
 #[cfg(feature = "search")]
