@@ -352,9 +352,10 @@ pub enum DbaError {
         reason: String,
     },
 
-    /// The cluster is a standby, or a primary that has stopped its writes for one. Not applied; not retryable on this cluster.
+    /// The cluster is a standby, or a primary that has stopped its writes for one. A primary that a standby has replaced refuses
+    /// reads too. Not applied; not retryable on this cluster.
     #[error(
-        "this cluster is a read-only standby; write to the primary, or promote this cluster with `kvs dump promote`; if it was the primary, see `kvs dump status`; nothing was changed"
+        "this cluster is a read-only standby, or a standby is taking or has taken its place; use the current primary, or see `kvs dump status` and `kvs dump promote`; nothing was changed"
     )]
     Standby,
 

@@ -57,7 +57,7 @@ pub trait Layouts: Send + Sync + 'static {
 
     /// Returns whether the [state](crate::layout::DatabaseStates) of `database` allows all reads and commands.
     fn is_open(&self, database: Database) -> bool {
-        self.current().is_none_or(|it| it.states().restricted() & (1 << database.number()) == 0)
+        self.current().is_none_or(|it| it.restricted() & (1 << database.number()) == 0)
     }
 
     /// Fetches the layout from `from`, which has reported a newer one. On return, [`current`] is newer unless the fetch

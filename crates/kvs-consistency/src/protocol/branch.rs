@@ -38,6 +38,8 @@ pub(crate) enum Request {
     /// Locks, runs and prepares a part at the transaction's time, without a lease. Even a part that `waits` for its locks does so
     /// only for about 500 ms. Reply: [`PreparedPart`] or [`PartRefusal`].
     Part { part: Part, prepare: Prepare, waits: bool },
+    /// Asks the owner of a standby's checkpoint. Reply: the [applied round](kvs_core::internal::two_phase::TwoPhase::applied_round).
+    Round,
 }
 
 /// What every intent of a transaction records.

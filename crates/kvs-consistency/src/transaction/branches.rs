@@ -341,7 +341,7 @@ impl Branches {
         self.two_phase().map(TwoPhase::unresolved).unwrap_or_default()
     }
 
-    fn two_phase(&self) -> Result<&dyn TwoPhase> {
+    pub(crate) fn two_phase(&self) -> Result<&dyn TwoPhase> {
         let (operation, on) = ("a transaction across buckets", "in this store");
         self.store.as_two_phase().ok_or(DbaError::Unsupported { operation, on })
     }

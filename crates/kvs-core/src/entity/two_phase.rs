@@ -176,6 +176,8 @@ pub enum Awaited {
 /// - Locks, linearizable reads, listings and flushes wait for the intents of their entities, also at a later owner.
 /// - An intent is refused if it would change a fenced entity.
 /// - A flush keeps the decisions.
+///
+/// A standby can't finish an intent, so it refuses the transactions on its entities instead.
 #[async_trait]
 pub trait TwoPhase: Send + Sync {
     /// Locks `branch` against concurrent resolutions, without locking any entity. The writes under this lock complete what was admitted
@@ -190,6 +192,12 @@ pub trait TwoPhase: Send + Sync {
 
     /// Returns the intents and decisions in the buckets that this store owns.
     fn unresolved(&self) -> Vec<Unresolved>;
+
+    /// On a standby, returns the change log whose owner knows the [applied round](Self::applied_round).
+    fn checkpoint_log(&self) -> Option<Arc<[u8]>>;
+
+    /// Identifies the last round of the primary's writes that a standby has applied. Returns `None` while only some buckets have it.
+    async fn applied_round(&self, options: &CallOptions) -> Result<Option<(u64, u64)>>;
 }
 
 impl BranchId {

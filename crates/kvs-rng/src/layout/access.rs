@@ -9,7 +9,8 @@
 //! | loading | use only other names | a replacing restore, or a standby |
 //!
 //! A restore or a standby is a job of the whole ring, and blocks all other writes (`read_only.rs`). The keys that it loads
-//! are stored beside the databases' own states, which apply again afterwards.
+//! are stored beside the databases' own states, which apply again afterwards. A primary that a standby has
+//! replaced refuses the use of all databases.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -123,13 +124,6 @@ impl DatabaseStates {
         let DatabaseState::Moving { to } = self.of(Database::ZERO) else { return None };
         Some(to)
     }
-
-    /// Returns one bit for each database that may refuse a read or a command.
-    pub(crate) fn restricted(&self) -> u16 {
-        let loading = if self.loading.is_some() { u16::MAX } else { 0 };
-        let databases = self.databases.keys().copied().chain(self.move_target());
-        databases.fold(loading, |bits, database| bits | (1 << database.number()))
-    }
 }
 
 /// A compare-and-set of the states.
@@ -149,7 +143,11 @@ impl Layout {
 
     /// Returns one bit for each database that may refuse a read or a command.
     pub(crate) fn restricted(&self) -> u16 {
-        if self.is_forming { u16::MAX } else { self.states.restricted() }
+        if self.is_forming || self.states.loading.is_some() || self.is_replaced() {
+            return u16::MAX;
+        }
+        let databases = self.states.databases.keys().copied().chain(self.states.move_target());
+        databases.fold(0, |bits, database| bits | (1 << database.number()))
     }
 
     /// Returns the id of the standby's writes, or of the restore.
@@ -179,6 +177,9 @@ impl Layout {
         }
         if job.is_some() && job == self.job() || is_internal(name, usage) {
             return Ok(());
+        }
+        if self.is_replaced() {
+            return Err(DbaError::Standby);
         }
         if self.states.loading().is_some_and(|it| it.affects(name, usage)) {
             // A job that was fenced must not retry.
@@ -220,7 +221,7 @@ impl Layout {
     pub(crate) fn still_loading(&self) -> DbaError {
         let reason = match self.saver().filter(|it| it.is_restore()) {
             Some(restore) => format!("the data is incomplete, and {restore}"),
-            None => "this standby is loading a base, or a restore of its primary; retry when it has finished".to_owned(),
+            None => "this standby's data is incomplete, because it has not loaded a base yet, or is applying a restore of its primary; see `kvs dump status`, and retry later".to_owned(),
         };
         DbaError::Restoring { reason }
     }

@@ -20,6 +20,14 @@ pub struct Shipping {
 }
 
 #[doc(hidden)]
+impl Shipping {
+    /// The [`standby_writer`](Self::standby_writer) of a primary that has stopped its writes for a switch.
+    pub const STOPPED: u64 = 1;
+    /// That of a primary whose successor has been promoted.
+    pub const REPLACED: u64 = 2;
+}
+
+#[doc(hidden)]
 impl Layout {
     /// Returns the state of log shipping.
     pub fn shipping(&self) -> &Shipping {
@@ -34,6 +42,16 @@ impl Layout {
     /// Returns whether the ring refuses writes like a standby, because another has replaced it or is about to. It still ships.
     pub fn is_stopped_primary(&self) -> bool {
         self.is_standby() && self.shipping.is_on
+    }
+
+    /// Returns whether the ring applies the backup of another, unlike a stopped primary.
+    pub fn is_following(&self) -> bool {
+        self.is_standby() && !self.shipping.is_on
+    }
+
+    /// Returns whether a promoted standby has replaced the ring. Its data is outdated, so it refuses reads too.
+    pub fn is_replaced(&self) -> bool {
+        self.shipping.is_on && self.shipping.standby_writer == Some(Shipping::REPLACED)
     }
 
     /// Returns the chain to which the ring ships its records, if it ships.

@@ -29,6 +29,15 @@ pub(super) fn prepared(name: &[u8], id: u64, home: Bucket, time: Duration) -> Db
     ring(reason, Outcome::NotApplied)
 }
 
+/// A standby has an intent on the entity `name`, whose transaction may have committed in other buckets.
+pub(super) fn unfinished_on_standby(name: &[u8]) -> DbaError {
+    let reason = format!(
+        "this standby has only a part of a transaction on \"{}\"; retry, or read from the primary",
+        name.escape_ascii()
+    );
+    ring(reason, Outcome::NotApplied)
+}
+
 /// Another node owns the bucket.
 pub(super) fn not_owner(name: &[u8], owner: Option<NodeId>) -> DbaError {
     DbaError::NotOwner {

@@ -17,6 +17,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::CrossBucket;
+use super::standby::AppliedRound;
 use crate::protocol::BuildCommand;
 use crate::protocol::branch::{Exported, Granted, Prepare, Ran, Request, Step, check_bytes};
 use crate::protocol::transaction::{Unchanged, Watched, bytes};
@@ -81,9 +82,11 @@ impl CrossBucket {
         if names.iter().any(|name| name.starts_with(IMPORT_PREFIX)) {
             options.restore = options.restore.filter(|job| *job != PULL_JOB).or(Some(IMPORT_JOB));
         }
+        let round = self.await_round(&options).await?;
         // A lock that is granted to a cancelled caller would block its key until the lease expires.
         let open = uncancelled(Box::pin(async move { node.lock_all(wanted, options).await })).await;
-        let open = open.map_err(not_applied)?;
+        let mut open = open.map_err(not_applied)?;
+        open.round = round;
         // A watched entity may have expired during the wait for a later lock.
         let has_expired =
             |it: &&Branch| it.changes_at_ms.is_some_and(|at_ms| at_ms <= open.time_ms);
@@ -274,6 +277,8 @@ pub(super) struct Active {
     time_ms: u64,
     /// The bucket of the first value that a build has replaced. It becomes home, so that no intent repeats a large string.
     swapped: Option<u32>,
+    /// On a standby, the round that all reads must see.
+    round: Option<AppliedRound>,
     phase: Phase,
     _renewal: Background,
 }
@@ -289,6 +294,7 @@ impl Active {
             leases,
             time_ms: 0,
             swapped: None,
+            round: None,
             phase: Phase::Running,
         }
     }
@@ -422,6 +428,11 @@ impl Active {
         }) else {
             self.step_all(self.branches.values(), Step::Confirm).await.map_err(not_applied)?;
             self.phase = Phase::Done;
+            if let Some((round, branch)) = self.round.as_ref().zip(self.branches.values().next())
+                && !self.node.is_at(round, &self.options).await?
+            {
+                return Err(branch.conflict());
+            }
             return Ok(());
         };
         let others = Vec::from_iter(self.branches.values().filter(|it| it.id != home.id));

@@ -13,12 +13,13 @@
 //! this protocol.
 //!
 //! A client never coordinates. It sends its steps to a node (`clients.rs`). A port that knows all steps in advance takes the
-//! fast path (`home_last.rs`).
+//! fast path (`home_last.rs`). A standby checks that its buckets have the same writes of the primary (`standby.rs`).
 
 mod clients;
 mod coordinator;
 mod home_last;
 mod recovery;
+mod standby;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -126,6 +127,7 @@ impl CrossBucket {
             Request::Resolve { id, branch: asking } => {
                 Box::pin(branches.verdict(&branch(id), asking, options)).await.map(Answer::value)
             }
+            Request::Round => Box::pin(self.serve_round(options)).await.map(Answer::value),
             Request::Part { part, prepare, waits } => {
                 let own = branch(branches.new_id());
                 match Box::pin(self.prepare_part(own, part, prepare, waits, options)).await {

@@ -179,7 +179,7 @@ impl Driver {
         state.issued = number;
         let changes = Changes {
             number,
-            sync: sync || self.is_standby() && !changes.append.is_empty(),
+            sync: sync || self.is_following() && !changes.append.is_empty(),
             is_head_new: is_head_new || at_once.is_some(),
             is_head_stored: is_head_new,
             cut,

@@ -20,7 +20,7 @@ impl Driver {
     /// Returns whether the open batch has a few writes, no other write is in flight, and this node is the only replica.
     pub(super) fn can_write_directly(&self, bucket: &BucketLog, state: &State) -> bool {
         !self.syncs
-            && !self.is_standby()
+            && !self.is_following()
             && state.may_skip_log()
             && state.core.commits_by_writing()
             && state

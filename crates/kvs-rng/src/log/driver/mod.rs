@@ -68,7 +68,7 @@ pub(crate) struct Driver {
     /// Whether the store syncs each write.
     syncs: bool,
     /// A standby syncs each entry. It applies a segment only once, so a lost entry would leave a hole in its data.
-    is_standby: AtomicBool,
+    is_following: AtomicBool,
     pub(crate) participation: Participation,
     pub(crate) quarantine: Quarantine,
     pub(crate) space: DiskSpace,
@@ -144,7 +144,7 @@ impl Driver {
             id,
             stamps: stamps.clone(),
             shipped_ms: AtomicU64::new(0),
-            is_standby: layouts.current().is_some_and(|layout| layout.is_standby()).into(),
+            is_following: layouts.current().is_some_and(|layout| layout.is_following()).into(),
             // Start at a random number, so that watch versions from different owners don't collide.
             builds: RecentBuilds::default(),
             watches: Watches::starting_at(env.random.next_u64()),
@@ -177,8 +177,9 @@ impl Driver {
         })
     }
 
-    pub(crate) fn is_standby(&self) -> bool {
-        self.is_standby.load(Ordering::Relaxed)
+    /// See [`Layout::is_following`].
+    pub(crate) fn is_following(&self) -> bool {
+        self.is_following.load(Ordering::Relaxed)
     }
 
     /// Returns the name of a bucket's change log.
@@ -389,7 +390,7 @@ impl Driver {
     pub(crate) fn layout_changed(self: &Arc<Self>) {
         let Some(layout) = self.layouts.current() else { return };
         self.stamps.follow(&layout);
-        self.is_standby.store(layout.is_standby(), Ordering::Relaxed);
+        self.is_following.store(layout.is_following(), Ordering::Relaxed);
         for bucket in self.buckets.all() {
             self.renew_voters(&bucket, &layout);
         }

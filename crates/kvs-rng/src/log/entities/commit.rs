@@ -175,7 +175,7 @@ fn check_write(driver: &Driver, guard: &CommandGuard, state: &State, size: usize
         driver.stamps.check_time()?;
         return check_capacity(driver, state, size);
     }
-    if driver.layouts.current().is_some_and(|layout| layout.is_standby()) {
+    if driver.layouts.current().is_some_and(|layout| layout.is_following()) {
         return Err(DbaError::Standby);
     }
     driver.stamps.check_time()?;

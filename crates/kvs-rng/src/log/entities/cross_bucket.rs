@@ -45,7 +45,8 @@ impl Entities {
     /// Returns one of `names` for each bucket other than `bucket`.
     ///
     /// # Errors
-    /// [`DbaError::Apart`] unless this node is the only replica of all the buckets.
+    /// [`DbaError::Apart`] unless this node is the only replica of all the buckets. A standby applies each bucket separately, so
+    /// it needs a coordinator in any case.
     pub(super) fn other_buckets(
         &self,
         bucket: &BucketLog,
@@ -56,7 +57,8 @@ impl Entities {
             names.iter().map(|name| (layout.bucket_of(name), name.clone())).collect();
         let first =
             other_buckets.remove(&bucket.id).or_else(|| names.first().cloned()).unwrap_or_default();
-        let is_alone = |id: Bucket| layout.replicas(id) == [self.driver.id];
+        let is_alone =
+            |id: Bucket| layout.replicas(id) == [self.driver.id] && !layout.is_following();
         match other_buckets.values().next() {
             Some(other) if !is_alone(bucket.id) || !other_buckets.keys().copied().all(is_alone) => {
                 let [name, other] = [&first, other].map(|name| name.escape_ascii().to_string());

@@ -1,8 +1,10 @@
 //! Enforces the intents of [transactions across buckets](kvs_core::internal::two_phase).
 //!
 //! An intent doesn't hold its entities' locks, because it outlives its owner. Instead, a command that has taken a lock looks the
-//! name up in the bucket's [table](IntentTable), and waits for the finish. A standby stores intents, but ignores them.
+//! name up in the bucket's [table](IntentTable), and waits for the finish. A standby can't finish an intent. Its single
+//! commands ignore it, and its transactions are refused.
 
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -22,6 +24,7 @@ use crate::log::bucket::{BucketLog, IntentTable, State};
 use crate::log::driver::Driver;
 use crate::log::entry::Epoch;
 use crate::log::error;
+use crate::log::shipping::Step;
 
 /// No command waits for an older intent. The waiting ones would fill the queues, and hide the reason from those behind them.
 const BLOCKED_AFTER: Duration = Duration::from_secs(10);
@@ -39,9 +42,16 @@ pub(super) fn rows_in(writes: &[(Arc<[u8]>, Batch)]) -> Result<Vec<Row>> {
         .collect()
 }
 
+impl CommandGuard {
+    /// Returns whether the command is a client's, and began on a standby.
+    pub(super) fn is_standby_read(&self) -> bool {
+        self.ignores_intents && self.restore.is_none()
+    }
+}
+
 impl Driver {
     pub(crate) fn enforces_intents(&self) -> bool {
-        !self.is_standby()
+        !self.is_following()
     }
 
     /// The check that needs no lock.
@@ -120,20 +130,48 @@ impl Driver {
         bucket: &Arc<BucketLog>,
         epoch: Epoch,
     ) -> Result<IntentTable> {
+        let mut table = IntentTable::new(epoch);
+        self.read_rows(bucket, |row| table.update(row, 0)).await?;
+        Ok(table)
+    }
+
+    /// Calls `each` with every intent and decision of a bucket.
+    pub(super) async fn read_rows(
+        self: &Arc<Self>,
+        bucket: &Arc<BucketLog>,
+        mut each: impl FnMut(Row) + Send,
+    ) -> Result<()> {
         let log = self.change_log(bucket.id)?;
-        let tail = TailRows::new(self, Some(bucket.clone()));
-        let (rows, mut table) = (Rows::new(Arc::new(tail), &log), IntentTable::new(epoch));
+        let rows = Rows::new(Arc::new(TailRows::new(self, Some(bucket.clone()))), &log);
         let mut next = Some(scan());
         while let Some(scan) = next {
             let page = rows.scan(&scan).await?;
             for row in page.rows() {
                 if let Some(row) = Row::decode(&log, row.clustering, Some(row.value))? {
-                    table.update(row, 0);
+                    each(row);
                 }
             }
             next = page.resume.map(|token| scan.resume(token));
         }
-        Ok(table)
+        Ok(())
+    }
+
+    /// Fails if an intent writes to one of the entities `names`, which a client's transaction on a standby has locked.
+    pub(super) async fn check_standby_read(
+        self: &Arc<Self>,
+        bucket: &Arc<BucketLog>,
+        names: &BTreeSet<Arc<[u8]>>,
+    ) -> Result<()> {
+        let mut written = Vec::new();
+        let add = |row| {
+            if let Row::Intent(_, Some(intent)) = row {
+                let entities = intent.entities.into_iter();
+                written.extend(entities.filter(|it| !it.rows.is_empty()).map(|it| it.name.0));
+            }
+        };
+        self.read_rows(bucket, add).await?;
+        let unfinished = written.iter().find(|name| names.contains(name.as_slice()));
+        unfinished.map_or(Ok(()), |name| Err(error::unfinished_on_standby(name)))
     }
 
     /// Waits for the finishes of the current intents on the names that `is_selected`.
@@ -262,5 +300,16 @@ impl TwoPhase for Entities {
         let mut all = Vec::new();
         self.driver.for_each_table(|_, log, table| all.extend(table.unresolved(log)));
         all
+    }
+
+    fn checkpoint_log(&self) -> Option<Arc<[u8]>> {
+        self.driver.is_following().then(|| self.driver.change_log(Bucket(0)).ok())?
+    }
+
+    async fn applied_round(&self, options: &CallOptions) -> Result<Option<(u64, u64)>> {
+        let mut options = options.clone();
+        options.restore = self.driver.layouts.current().and_then(|it| it.job());
+        // The position of the first bucket is the ring's checkpoint, and an empty step only reads it.
+        Ok(self.apply(Bucket(0), &Step::default(), &options).await?.round())
     }
 }

@@ -479,6 +479,9 @@ impl capability::Transactions for Entities {
             self.driver.await_intents(owned, |name| names.contains(name), until).await?;
         }
         names.iter().try_for_each(|name| self.admit_read(name, &guard))?;
+        if guard.is_standby_read() {
+            Box::pin(self.driver.check_standby_read(&guard.bucket, &names)).await?;
+        }
         self.start_command(name, guard, options).await
     }
 
@@ -494,6 +497,9 @@ impl capability::Transactions for Entities {
             return Ok(false);
         }
         self.admit_read(name, guard)?;
+        if guard.is_standby_read() {
+            Box::pin(self.driver.check_standby_read(&guard.bucket, &names)).await?;
+        }
         guard.other_locks.push(lock);
         Ok(true)
     }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use kvs_core::entity::capability::{ChangeLogs, Transactions};
 use kvs_core::entity::{Begun, changelog};
+use kvs_core::internal::two_phase::{Decision, Intent, Row};
 use kvs_core::store::Priority;
-use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Outcome, Result};
+use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Outcome, Result, Value};
 
 use super::commit::commit;
 use super::{Entities, unpack};
@@ -86,6 +87,34 @@ impl Entities {
             commit(&self.driver, &name, guard, &mut writes).await?;
         }
         Ok(step.position)
+    }
+
+    /// Returns writes that would store the intents and decisions of a standby's bucket. The intents lack their entities.
+    pub(crate) async fn open_transactions(
+        &self,
+        bucket: Bucket,
+        options: &CallOptions,
+    ) -> Result<Vec<Writes>> {
+        let log = self.driver.change_log(bucket)?;
+        let Begun::Turn(turn) = self.begin_all([log.clone()].into(), options).await? else {
+            return Err(error::lost(Outcome::NotApplied));
+        };
+        let ((name, _, guard), mut rows) = (unpack(turn)?, Vec::new());
+        self.driver.read_rows(&guard.bucket, |row| rows.push(row)).await?;
+        commit(&self.driver, &name, guard, &mut []).await?;
+        let mut writes = Vec::new();
+        for row in rows {
+            let (key, value) = match row {
+                Row::Intent(id, Some(intent)) => {
+                    let intent = Intent { entities: Vec::new(), events: Vec::new(), ..intent };
+                    (Intent::key(id), intent.to_bytes()?)
+                }
+                Row::Decision(id, Some(decision)) => (Decision::key(id), decision.to_bytes()?),
+                Row::Intent(_, None) | Row::Decision(_, None) => continue,
+            };
+            writes.push(Writes::new(&log, &Batch::new().put(key, value))?);
+        }
+        Ok(writes)
     }
 }
 

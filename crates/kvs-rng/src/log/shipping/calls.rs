@@ -106,6 +106,12 @@ impl Logs {
         self.call_owner(bucket, &Request::Apply { writer, bucket, step }).await
     }
 
+    /// Returns writes that would store the intents and decisions that a bucket of a standby has. The intents lack their entities.
+    #[boxed]
+    pub async fn open_transactions(&self, writer: u64, bucket: Bucket) -> Result<Vec<Writes>> {
+        self.call_owner(bucket, &Request::OpenTransactions { writer, bucket }).await
+    }
+
     /// Waits until the backup has all entries that are committed now, or shipping is switched off.
     pub(crate) async fn until_shipped(&self) {
         // A wrong clock must not advance the stamps.

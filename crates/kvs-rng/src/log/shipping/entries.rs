@@ -94,6 +94,11 @@ pub struct Applied {
 impl Applied {
     /// The index in a standby's checkpoint once all buckets have applied the round.
     pub const DONE: u64 = u64::MAX;
+
+    /// Returns the numbers of the load and of the last segment in a standby's checkpoint, or `None` during a round.
+    pub(crate) fn round(self) -> Option<(u64, u64)> {
+        (self.index == Self::DONE || self == Self::default()).then_some((self.load, self.segment))
+    }
 }
 
 /// One atomic change to a bucket of a standby.

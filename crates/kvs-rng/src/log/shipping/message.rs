@@ -41,6 +41,8 @@ pub(super) enum Request {
     /// Waits briefly for the copies of the member's dirty keys. `layout` is the sender's version. Reply: a
     /// [`Backlog`].
     Drain { chain: u64, layout: u64 },
+    /// To an owner on a standby: reads the bucket's intents and decisions. Reply: `Result<Vec<Writes>, Refusal>`.
+    OpenTransactions { writer: u64, bucket: Bucket },
 }
 
 impl Request {
@@ -49,6 +51,7 @@ impl Request {
             Self::Stamp | Self::Release { .. } | Self::Ends { .. } => SHIP,
             Self::CopyRecords { .. } | Self::ClearDirty { .. } | Self::Drain { .. } => SHIP,
             Self::Fetch { .. } | Self::Append { .. } | Self::Apply { .. } => SHIP_BULK,
+            Self::OpenTransactions { .. } => SHIP_BULK,
         }
     }
 }

@@ -55,6 +55,11 @@ impl Logs {
                 let applied = self.entities.apply(*bucket, step, &options).await;
                 format::encode(WHAT, &driver.owner_reply(Some(*bucket), applied))
             }
+            Request::OpenTransactions { writer, bucket } => {
+                options.restore = Some(*writer);
+                let rows = self.entities.open_transactions(*bucket, &options).await;
+                format::encode(WHAT, &driver.owner_reply(Some(*bucket), rows))
+            }
             Request::CopyRecords { buckets } => format::encode(WHAT, &self.queue_copies(buckets)),
             Request::ClearDirty { cursors } => {
                 self.dirty_records()?.clear(cursors).await;

@@ -166,29 +166,48 @@ async fn a_fence_refuses_an_intent_but_nothing_refuses_its_finish() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_standby_and_a_stopped_primary_ignore_intents_until_they_accept_writes() {
-    for is_on in [false, true] {
-        let cluster = Cluster::new(1, "1,1,1").await;
-        let (store, logs, options) = (store(&cluster, 0), cluster.logs(0).unwrap(), briefly());
-        let two_phase = store.as_two_phase().unwrap();
-        prepare(&*store).await.unwrap();
-        let (open, stopped) = (
-            Shipping::default(),
-            Shipping { is_on, standby_writer: Some(1), ..Shipping::default() },
-        );
-        let layout = cluster.layout.with_shipping(&open, &stopped).unwrap();
-        cluster.enter(layout.clone());
-        assert_eq!(read_at(&logs, NAME, &options).await.unwrap(), 0);
-        assert_eq!((two_phase.unresolved(), logs.intent_report().count), (vec![], 0));
-        let turn = two_phase.begin_resolution(&branch(&*store), &options).await.unwrap();
-        let abort = vec![(branch(&*store).log(), Intent::abort(ID))];
-        let refused = store.transactions().submit_all(turn, abort, Vec::new()).await;
-        assert!(matches!(refused, Err(DbaError::Standby)), "{refused:?}");
+async fn a_standby_refuses_only_the_transactions_on_an_intent() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    let (store, logs, options) = (store(&cluster, 0), cluster.logs(0).unwrap(), briefly());
+    let two_phase = store.as_two_phase().unwrap();
+    prepare(&*store).await.unwrap();
+    let (open, standby) =
+        (Shipping::default(), Shipping { standby_writer: Some(1), ..Shipping::default() });
+    let layout = cluster.layout.with_shipping(&open, &standby).unwrap();
+    cluster.enter(layout.clone());
+    assert_eq!(read_at(&logs, NAME, &options).await.unwrap(), 0);
+    let begun = store.transactions().begin_all([NAME.as_bytes().into()].into(), &options).await;
+    let error = begun.map(drop).unwrap_err();
+    assert!(error.is_retryable() && error.to_string().contains("a part of a"), "{error}");
+    assert_eq!((two_phase.unresolved(), logs.intent_report().count), (vec![], 0));
+    let turn = two_phase.begin_resolution(&branch(&*store), &options).await.unwrap();
+    let abort = vec![(branch(&*store).log(), Intent::abort(ID))];
+    let refused = store.transactions().submit_all(turn, abort, Vec::new()).await;
+    assert!(matches!(refused, Err(DbaError::Standby)), "{refused:?}");
 
-        cluster.enter(layout.with_shipping(&stopped, &open).unwrap());
-        assert!(read_at(&logs, NAME, &options).await.is_err());
-        assert_eq!((two_phase.unresolved().len(), logs.intent_report().count), (1, 1));
-    }
+    cluster.enter(layout.with_shipping(&standby, &open).unwrap());
+    assert!(read_at(&logs, NAME, &options).await.is_err());
+    assert_eq!((two_phase.unresolved().len(), logs.intent_report().count), (1, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopped_primary_finishes_its_intents_and_a_replaced_one_refuses_reads() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    let (store, logs, options) = (store(&cluster, 0), cluster.logs(0).unwrap(), briefly());
+    prepare(&*store).await.unwrap();
+    let [stopped, replaced] = [Shipping::STOPPED, Shipping::REPLACED].map(|id| Shipping {
+        is_on: true,
+        standby_writer: Some(id),
+        ..Shipping::default()
+    });
+    let layout = cluster.layout.with_shipping(&Shipping::default(), &stopped).unwrap();
+    cluster.enter(layout.clone());
+    assert!(read_at(&logs, NAME, &options).await.is_err());
+    finish(&*store).await;
+    assert_eq!(read_at(&logs, NAME, &options).await.unwrap(), 9);
+
+    cluster.enter(layout.with_shipping(&stopped, &replaced).unwrap());
+    assert!(matches!(read_at(&logs, NAME, &options).await, Err(DbaError::Standby)));
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,7 @@ use super::{Snapshots, members, unavailable};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;
-use crate::log::shipping::{Applied, Step};
+use crate::log::shipping::Step;
 use crate::log::tails::is_majority;
 use crate::peers::Layouts;
 
@@ -36,8 +36,7 @@ impl Snapshots {
         };
         // The position of the first bucket is the ring's checkpoint, and an empty step only reads it.
         let reached = self.logs.apply_shipped(writer, Bucket(0), Step::default()).await?;
-        let is_complete = reached.index == Applied::DONE || reached == Applied::default();
-        is_complete.then_some(Some((reached.load, reached.segment))).ok_or_else(in_round)
+        reached.round().map(Some).ok_or_else(in_round)
     }
 
     async fn take(&self) -> Result<Option<u64>> {
