@@ -57,6 +57,11 @@ fn an_empty_standby_is_promoted_only_by_force() {
     let backups = TempDir::new().unwrap();
     let node = Node::started(&standby_of(backups.path()));
     node.wait_for_http("/servez", "has no base yet");
+    node.wait_for_http("/readyz", "200 OK");
+    for read in ["GET coins", "DBSIZE"] {
+        assert_contains(&node.redis(read), &["has not loaded a base"]);
+    }
+    assert_contains(&node.get("/v1/records/coins"), &["503", "has not loaded a base"]);
     assert_fails(&node.output(&["dump", "promote"]), "use --force");
     let forced = node.output(&["dump", "promote", "--force"]);
     assert_contains(&String::from_utf8_lossy(&forced.stderr), &["WARNING: THE DATA IS INCOMPLETE"]);

@@ -6,13 +6,14 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use kvs_core::{Database, RowKind};
 use kvs_macros::boxed;
-use kvs_rng::layout::{Layout, Shipping};
+use kvs_rng::layout::{Layout, Loading, Shipping};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::follower::follow;
 use super::state::{Source, StandbyConfig, StandbyPhase, StandbyStatus};
 use crate::archive::shipping::error::{Result, refused};
 use crate::archive::shipping::format::{SegmentId, short_id};
+use crate::archive::shipping::state::Fields;
 use crate::jobs::singleton::Singleton;
 use crate::kvs::Kvs;
 
@@ -62,7 +63,24 @@ impl Standby {
                 _ => sleep(POLL_INTERVAL).await,
             }
         }
+        while let Err(error) = this.close_if_empty().await {
+            if this.started.elapsed() >= START_MAX {
+                return Err(error);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
         Ok(this)
+    }
+
+    /// Makes a standby that has loaded no base refuse reads and backups. The follower opens the keys after the load.
+    async fn close_if_empty(&self) -> Result<()> {
+        let Ok((node, layout)) = self.task.ring() else { return Ok(()) };
+        let is_open = layout.is_following() && layout.states().loading().is_none();
+        if is_open && Source::of(layout.shipping())?.records_ms.is_none() {
+            // This fails if a load has begun since.
+            node.set_states(&layout, layout.states().with_loading(Some(Loading::All))).await?;
+        }
+        Ok(())
     }
 
     /// Accepts the settings with which a promoted ring used to follow its primary, so that its nodes can restart. Other settings
