@@ -48,14 +48,13 @@ impl fmt::Display for RestrictedDatabase {
 pub(super) fn running(layout: &Layout, backups: BackupStatus) -> Vec<RingJob> {
     let (states, is_restore) = (layout.states(), layout.saver().map(|it| it.is_restore()));
     let backup_node = backups.running.map(|it| it.node);
-    let is_following = layout.is_standby() && !layout.is_stopped_primary();
     let jobs = [
         ("backup", backup_node.is_some() || is_restore == Some(false), backup_node),
         ("import", Database::all().any(|it| states.of(it) == DatabaseState::Following), None),
         ("move", matches!(states.of(Database::ZERO), DatabaseState::Moving { .. }), None),
         ("restore", is_restore == Some(true), None),
         ("shipping", layout.shipping().is_on, backups.continuous.and_then(|it| it.node)),
-        ("standby", is_following, backups.standby.and_then(|it| it.node)),
+        ("standby", layout.is_following(), backups.standby.and_then(|it| it.node)),
     ];
     let running = jobs.into_iter().filter(|(_, is_running, _)| *is_running);
     running.map(|(kind, _, node)| RingJob { kind: kind.to_owned(), node }).collect()

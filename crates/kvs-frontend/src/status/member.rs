@@ -97,7 +97,8 @@ impl Member {
     }
 }
 
-// A standby and a stopped primary pass both checks. They serve reads, and a restart would not make them accept writes.
+// A standby and a stopped primary pass both checks, because they serve reads. A replaced primary serves nothing, but is still ready,
+// because a restart would not help.
 impl Node for Member {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
         async {
@@ -119,6 +120,9 @@ impl Node for Member {
         async {
             let Some(node) = self.0.node() else { return Ok(()) };
             node.can_serve().await.map_err(|problem| problem.to_string())?;
+            if node.layout().is_some_and(|layout| layout.is_replaced()) {
+                return Err("a standby has replaced this cluster; see `kvs dump status`".to_owned());
+            }
             self.loading_warning().or_else(|| self.empty_warning()).map_or(Ok(()), Err)?;
             blocking(open_files_warning).await.map_or(Ok(()), Err)
         }

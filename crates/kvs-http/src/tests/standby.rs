@@ -63,7 +63,7 @@ async fn a_stopped_primary_refuses_writes_and_stays_healthy() {
     let (shipper, standby) = (Shipper::new(&kvs, None), Standby::start(&kvs, None).await.unwrap());
     let backups = Backups::new(kvs.clone(), None).with_shipping(shipper, standby);
     let at = serve(app_on(Arc::new(Member(kvs.clone(), backups.clone()))), None);
-    let stop = json!({ "successor": "1a2b3c4d5e6f", "at_ms": 7, "is_promoted": true });
+    let stop = json!({ "successor": "1a2b3c4d5e6f", "at_ms": 7, "is_promoted": false });
     let node = kvs.node().unwrap();
     let state = node.layout().unwrap().shipping().clone();
     let mut next = state.clone();

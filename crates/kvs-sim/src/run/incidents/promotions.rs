@@ -49,12 +49,22 @@ impl Driver<'_> {
         }
         self.until("the primary did not see the promotion", NOTICING_MS, |world| {
             let reports = world.all_reports();
-            reports.is_some_and(|all| all.values().all(|it| it.layout.is_stopped_primary()))
+            reports.is_some_and(|all| all.values().all(|it| it.layout.is_replaced()))
         })?;
         self.check_refusal()?;
         self.crash_a_node();
         self.stop_clients()?;
-        self.check_refusal()
+        self.check_refusal()?;
+        let home = self.world.scenario.home();
+        let read = Probe::new(move |_, kvs| async move {
+            let record = kvs.records().get(&Key::from(REFUSED_KEY)).await;
+            let entity = kvs.database(home).register::<u64>(REFUSED_KEY).get().await;
+            match record.is_ok() || entity.is_ok() {
+                true => Err(format!("a record gave {record:?}, and an entity {entity:?}").into()),
+                false => Ok(()),
+            }
+        });
+        self.probe(read, "a replaced primary refuses reads")
     }
 
     /// Returns a probe for the promoted standby, which must have every write that the journal's clients were promised.

@@ -240,7 +240,7 @@ impl Shipper {
 
     async fn enter_chain(&self, layout: &Layout, origin: Origin) -> Result<()> {
         let state = layout.shipping();
-        if layout.is_standby() && !layout.is_stopped_primary() {
+        if layout.is_following() {
             return Err(DbaError::Standby.into());
         }
         let next = Shipping { chain: origin.chain, is_on: true, ..state.clone() };

@@ -1,7 +1,7 @@
 //! Ships the last writes before a shutdown, and stops the ring's writes when a standby takes its place.
 //!
-//! A stopped primary refuses writes as a standby does, so clients try their next server. It keeps shipping, so that writes
-//! which an unplanned promotion has missed can still be replayed.
+//! A stopped primary refuses writes as a standby does, so clients try their next server. Once the standby is promoted, it
+//! refuses reads too. It keeps shipping, so that writes which an unplanned promotion has missed can still be replayed.
 
 use std::time::Duration;
 
@@ -205,8 +205,12 @@ impl Shipper {
     pub(super) async fn obey_promotion(&self) -> Result<()> {
         // The layout is read first, so that this fails if an operator resumes the writes concurrently.
         let (_, layout) = self.task.ring()?;
-        if !layout.shipping().is_on || self.write_stop().is_some_and(|it| it.is_promoted) {
+        if !layout.shipping().is_on || layout.is_replaced() {
             return Ok(());
+        }
+        // The layouts of release 0.1.3 don't say that a stopped primary is replaced.
+        if self.write_stop().is_some_and(|it| it.is_promoted) {
+            return self.change(&layout, |_| {}).await;
         }
         let (repository, cluster) = (self.repository()?, SegmentId::start_of(&layout).cluster);
         let Some(Succession { successor, .. }) = repository.succession(&cluster).await? else {
@@ -221,7 +225,7 @@ impl Shipper {
         }
         tracing::error!(
             successor,
-            "a standby has been promoted in place of this cluster, which now refuses writes"
+            "a standby has been promoted in place of this cluster, which now refuses reads and writes"
         );
         let stop = write_stop.unwrap_or_else(|| self.new_stop(successor.clone()));
         let stop = WriteStop { successor, is_promoted: true, ..stop };
@@ -232,12 +236,15 @@ impl Shipper {
         WriteStop { successor, at_ms: self.task.kvs.now_ms(), is_promoted: false, shipped_ms: None }
     }
 
-    /// Changes the primary's state, provided that it is still that of `layout`. The ring refuses writes while it has a stop.
+    /// Changes the primary's state, provided that it is still that of `layout`. The layout enforces the stop.
     async fn change(&self, layout: &Layout, change: impl FnOnce(&mut Primary)) -> Result<()> {
         let (state, mut primary) = (layout.shipping(), Primary::of(layout.shipping())?);
         change(&mut primary);
-        let next =
-            Shipping { standby_writer: primary.write_stop.as_ref().map(|_| 1), ..state.clone() };
+        let standby_writer = primary.write_stop.as_ref().map(|stop| match stop.is_promoted {
+            true => Shipping::REPLACED,
+            false => Shipping::STOPPED,
+        });
+        let next = Shipping { standby_writer, ..state.clone() };
         Ok(self.task.ring()?.0.set_shipping(state.clone(), primary.stored_in(&next)?).await?)
     }
 }
