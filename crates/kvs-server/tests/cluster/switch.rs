@@ -181,9 +181,15 @@ fn a_clean_stop_ships_everything_and_only_a_real_promotion_stops_the_primary() {
 
     let report = json(standby.output(&["dump", "promote", "--json"]));
     assert!(report["fence"] == "recorded" && report["cluster"] == id(&primary), "{report}");
-    until_true("the old primary accepts writes", || is_refusing(&primary));
+    assert!(is_refusing(&primary), "the promotion has not waited for the old primary");
+    assert_contains(&primary.redis("GET orders"), &["-READONLY"]);
+    primary.wait_for_http("/servez", "a standby has replaced this cluster");
+    primary.wait_for_http("/readyz", "200 OK");
+    let archive = backups.path().join("old-primary.zip");
+    primary.run(&["dump", "save", archive.to_str().unwrap()]);
     assert_contains(&primary.run(&["dump", "status"]), &["has replaced this one"]);
     assert_fails(&switch(&primary, &standby), "may lack some");
     primary.run(&["dump", "resume", "--force"]);
     until_true("the writes stay stopped", || !is_refusing(&primary));
+    assert_eq!(counts(&primary), [7, 7]);
 }

@@ -82,11 +82,6 @@ impl Driver<'_> {
             let times = Times { time_ms, records_ms: records_ms.unwrap_or(0) };
             standby.probe(self.point_in_time_probe(times)?, CHECK)?;
         }
-        // If such a promotion claims to be consistent, its replay fails below.
-        if !is_consistent && is_early && self.is_inside_restore(time_ms)? {
-            self.violations.extend(standby.into_violations());
-            return Ok(());
-        }
         if !is_consistent || Some(time_ms) < shipped_ms {
             return Err(Violation::new(CHECK, None, format!("{promotion:?} after {shipped_ms:?}")));
         }

@@ -6,7 +6,7 @@
 //! - A replay to the latest time equals the ring, from the first base, from the oldest that is kept, and from the newest.
 //! - A replay to an earlier time is a state that a crash could have left. Its records are no older than it reports.
 //! - The backup has no gap unless the scenario forces one, and then it recovers. It has no fork unless the ring is copied.
-//! - The standby refuses writes. After its promotion, it equals the replay of the time that it reports.
+//! - The standby refuses writes. It is never promoted with partial data, and then equals the replay of the time that it reports.
 //!
 //! A scenario may end with an [incident](crate::scenario::Incident): lost objects, a fork, or a promotion while the primary runs.
 

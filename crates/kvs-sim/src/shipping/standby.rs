@@ -7,6 +7,7 @@ use kvs::archive::shipping::{PromoteOptions, Repository, Standby, StandbyConfig,
 use kvs_core::{DbaError, Key};
 
 use super::ContinuousBackup;
+use crate::scenario::Incident;
 use crate::workloads::Context;
 
 /// The name of the entity and of the record that the client writes. A write that overlaps with the promotion may succeed.
@@ -42,7 +43,9 @@ impl ContinuousBackup {
 
     /// Reports the status until the standby is promoted. All nodes request the promotion, so their requests compete.
     async fn promote(&self, context: &Context, standby: &Standby) {
-        let is_rehearsal = context.world.scenario.shipping.is_some_and(|it| it.is_rehearsal());
+        let shipping = context.world.scenario.shipping.unwrap_or_default();
+        let (is_rehearsal, is_primary_stopped) =
+            (shipping.is_rehearsal(), shipping.incident == Incident::Switch);
         while self.progress().promotion.is_none() {
             context.pause(PAUSE_MS_MAX).await;
             let status = standby.status().unwrap_or_default();
@@ -53,7 +56,12 @@ impl ContinuousBackup {
             self.progress().forks.extend(status.fork.clone());
             self.progress().standby = status;
             if self.progress().wants_promotion {
-                let options = PromoteOptions { until: Some(until), is_forced: false, is_rehearsal };
+                let options = PromoteOptions {
+                    until: Some(until),
+                    is_rehearsal,
+                    is_primary_stopped,
+                    ..PromoteOptions::default()
+                };
                 match standby.promote(options).await {
                     Ok(None) => {}
                     Ok(promotion) => self.progress().promotion = promotion,

@@ -34,7 +34,7 @@ pub(super) async fn request_backup(call: &mut Call, _: Request) -> CommandResult
     Ok(())
 }
 
-/// `RING.PROMOTE [LATEST|UNTIL ms|FORCE] [REHEARSAL]`
+/// `RING.PROMOTE [LATEST|UNTIL ms|FORCE] [CHAIN n] [REHEARSAL|STOPPED]`
 pub(super) async fn promote(call: &mut Call, request: Request) -> CommandResult {
     let ([_], mut options) = args_and_options(request, "ring.promote")?;
     let (until, is_forced) = if options.next_is("LATEST") {
@@ -44,12 +44,17 @@ pub(super) async fn promote(call: &mut Call, request: Request) -> CommandResult 
     } else {
         (None, options.next_is("FORCE"))
     };
+    let chain = match !is_forced && options.next_is("CHAIN") {
+        true => Some(number(&options.value()?)?),
+        false => None,
+    };
     let is_rehearsal = options.next_is("REHEARSAL");
+    let is_primary_stopped = !is_rehearsal && options.next_is("STOPPED");
     options.end()?;
     let standby = call.server.node.backups().and_then(Backups::standby);
     let standby = standby.ok_or_else(|| ErrorReply::new("ERR this server runs no standby"))?;
-    let promoted = standby.promote(PromoteOptions { until, is_forced, is_rehearsal }).await;
-    match promoted.map_err(shipping_error)? {
+    let options = PromoteOptions { until, chain, is_forced, is_rehearsal, is_primary_stopped };
+    match standby.promote(options).await.map_err(shipping_error)? {
         Some(promotion) => call.reply.bulk(json!(promotion).to_string()),
         None => call.reply.null(),
     }

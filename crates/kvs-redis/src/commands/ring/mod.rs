@@ -296,7 +296,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("RING.PLAN", -2, "JOIN [WEIGHT n] [ZONE zone]|LEAVE node|QUORUM n,w,r|PLACE node [WEIGHT n] [ZONE zone]",
             "Returns the data that a change would move, as JSON, without applying it.",
             &[ReadOnly, NoMulti, OnlyDatabase0, TypedClient, ReturnsText], &[], run!(plan)).needs(Needs::Admin).audit(|_| Audit::Never),
-        Command::new("RING.PROMOTE", -1, "[LATEST|UNTIL ms|FORCE] [REHEARSAL]",
+        Command::new("RING.PROMOTE", -1, "[LATEST|UNTIL ms|FORCE] [CHAIN n] [REHEARSAL|STOPPED]",
             "Promotes a standby. Returns the result as JSON, or nil while it is in progress.",
             &[Admin, NoScript, NoMulti, ReturnsText], &[], run!(backups::promote)),
         Command::new("RING.QUORUM", 2, "n,w,r", "Changes the replication factor and quorums, and starts a rebalance. With AUTO instead of the numbers, they follow the members.",

@@ -14,16 +14,21 @@ use super::UntilArg;
 /// The standby applies the rest of the backup, and then stops following it permanently. The promotion continues if this
 /// command is interrupted. If the primary is still running, use `kvs dump switch`, which loses no write.
 ///
-/// The promotion is recorded at the backup's location, and the old primary refuses writes once it sees that. It needs
-/// access to the location, so keep its clients away from it too.
+/// The promotion is refused if the data would have a part of a restore, a flush or a transaction, or if the backup has forked.
+///
+/// The promotion is recorded at the backup's location, and waits a few seconds for the old primary to see that and stop. An
+/// old primary that can't reach the location keeps running, so keep its clients away from it too.
 #[derive(Debug, Args)]
 pub(crate) struct PromoteArgs {
     /// Apply the backup up to TIME: `latest`, 2026-05-30T19:00:00Z, Unix milliseconds, or @ and Unix seconds. Required if the
     /// standby has a delay [default: latest]
     #[arg(long, value_name = "TIME")]
     pub(crate) until: Option<UntilArg>,
-    /// Promote with the data that the standby already has, for when the backup is unreachable or damaged
-    #[arg(long, conflicts_with = "until")]
+    /// If the backup has forked, use the side that has chain N. If the standby has followed the other side, it reloads its data
+    #[arg(long, value_name = "N")]
+    pub(crate) chain: Option<u64>,
+    /// Promote with the data that the standby already has, even if that is incomplete, or the backup is unreachable or damaged
+    #[arg(long, conflicts_with_all = ["until", "chain"])]
     pub(crate) force: bool,
     /// Let the primary keep accepting writes, for a failover drill or to make a copy
     #[arg(long)]

@@ -7,6 +7,7 @@ use kvs::archive::shipping::{Fence, Promotion, Until};
 use kvs::client::Connection;
 use kvs_frontend::error::Result;
 use kvs_frontend::message::note;
+use kvs_frontend::status::shipping::StandbyPhase;
 use kvs_terminal::{Output, progress};
 use serde::Serialize;
 use tokio::time::sleep;
@@ -36,9 +37,16 @@ pub(super) async fn run(args: PromoteArgs, target: &Target, out: &mut Output) ->
         Some(Until::Time(ms)) => vec!["UNTIL".to_owned(), ms.to_string()],
         None => Vec::from_iter(args.force.then(|| "FORCE".to_owned())),
     };
+    options.extend(args.chain.into_iter().flat_map(|it| ["CHAIN".to_owned(), it.to_string()]));
     options.extend(args.rehearsal.then(|| "REHEARSAL".to_owned()));
     let server = target.connect.open_one().await?;
     let cluster = ClusterName::ask(&server).await;
+    if args.force
+        && let Some(standby) = backup_status::read(&server).await?.standby
+        && let Some((fork, chain)) = standby.fork.zip(standby.chain)
+    {
+        note(&format!("WARNING: {fork}. --force keeps the data of chain {chain}"), is_json);
+    }
     let spinner = progress::spinner(is_json, "promoting");
     let promotion = promote(&server, &options, &spinner, is_json).await?;
     drop(spinner);
@@ -89,7 +97,7 @@ pub(super) async fn promote(
 pub(super) fn fence_note(fence: Fence) -> &'static str {
     match fence {
         Fence::Recorded => {
-            "the old primary will refuse writes once it sees this promotion at the backup's location. Until then, keep the old primary from taking writes: they no longer reach this cluster"
+            "if the old primary can reach the backup's location, it has had time to stop, and refuses reads and writes. Otherwise keep the old primary from taking writes: they no longer reach this cluster"
         }
         Fence::Pending => {
             "the old primary will NOT refuse writes yet, because the backup's location is unreachable or read-only; this cluster keeps trying to record the promotion there for a day. You must keep the old primary from taking writes: stop its nodes, or cut its clients off"
@@ -103,10 +111,12 @@ pub(super) fn fence_note(fence: Fence) -> &'static str {
     }
 }
 
-/// Waits until the cluster is no standby. It polls the status, because each `RING.PROMOTE` is audited.
+/// Waits until the promotion is complete or refused. It polls the status, because each `RING.PROMOTE` is audited.
 async fn wait(server: &Connection, spinner: &ProgressBar, is_json: bool) -> Result {
     let mut shown = None;
-    while let Some(standby) = backup_status::read(server).await?.standby {
+    while let Some(standby) = backup_status::read(server).await?.standby
+        && matches!(standby.phase, StandbyPhase::Promoting | StandbyPhase::Loading)
+    {
         if let Some(ms) = standby.time_ms {
             spinner.set_message(format!("promoting, at {}", precise(ms)));
         }
@@ -130,7 +140,7 @@ fn warning(promotion: &Promotion, until: Option<Until>) -> Option<&'static str> 
         )
     } else if !promotion.is_consistent {
         Some(
-            "THE DATA IS INCONSISTENT. The primary was in the middle of a restore or a flush, or the promotion was forced while only some buckets had reached that time. Once the backup is reachable, restore it with `kvs dump load --until`",
+            "THE DATA IS INCONSISTENT. The promotion was forced while the standby had a part of a restore, a flush or a transaction, or while only some buckets had reached that time. Once the backup is reachable, restore it with `kvs dump load --until`",
         )
     } else if matches!(until, Some(Until::Time(ms)) if ms != promotion.time_ms) {
         Some(

@@ -389,7 +389,7 @@ impl Switch {
     /// Promotes the standby, or waits for the promotion that has begun, or returns the result of a finished one.
     async fn promote(&self) -> Result<Promotion> {
         let Cluster { server, name, backups, .. } = &self.standby;
-        let options = ["LATEST".to_owned()];
+        let options = ["LATEST", "STOPPED"].map(str::to_owned);
         let promoting = promote(server, &options, &self.spinner, self.is_json);
         let problem = match timeout(self.args.timeout.0, promoting).await {
             Ok(Ok(promotion)) => return Ok(promotion),

@@ -10,6 +10,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::changelog;
 use kvs_core::internal::two_phase::{BranchId, Intent, Row};
 use kvs_rng::log::Writes;
+use serde::{Deserialize, Serialize};
 
 use super::error::{ShippingError, refused, time};
 
@@ -34,6 +35,16 @@ pub(super) fn steps_in(writes: &Writes) -> Result<Vec<(BranchId, Step)>> {
         }
     }
     Ok(steps)
+}
+
+/// Returns whether an entry has data that no earlier entry implies. A finish only carries out a decision.
+pub(super) fn has_new_data(writes: &Writes) -> Result<bool> {
+    let steps = steps_in(writes)?;
+    if !steps.is_empty() {
+        return Ok(steps.iter().any(|(_, step)| matches!(step, Step::Decide)));
+    }
+    let has_entity = writes.parts().any(|part| !part.entity().is_ok_and(changelog::is_name));
+    Ok(has_entity || writes.is_flush() || writes.records().is_some())
 }
 
 fn add_steps(log: &[u8], rows: Vec<Row>, steps: &mut Vec<(BranchId, Step)>) {
@@ -65,6 +76,17 @@ struct Branch {
     intent: Option<Intent>,
     decided_ms: Option<u64>,
     finished_ms: Option<u64>,
+}
+
+/// A branch that has a step without the one before it. A standby stores it as JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Torn {
+    log: Vec<u8>,
+    id: u64,
+    /// Whether that step is the decision. Otherwise it is the finish.
+    is_decided: bool,
+    /// The time of that step.
+    pub(super) time_ms: u64,
 }
 
 impl Intents {
@@ -102,13 +124,34 @@ impl Intents {
         }
     }
 
+    /// Returns the torn branches, the earliest first.
+    pub(super) fn torn(&self) -> Vec<Torn> {
+        let without_intent = self.0.iter().filter(|(_, it)| it.intent.is_none());
+        let mut torn = Vec::from_iter(without_intent.filter_map(|(id, it)| {
+            let (time_ms, is_decided) =
+                (it.decided_ms.or(it.finished_ms)?, it.decided_ms.is_some());
+            Some(Torn { log: id.log.0.clone(), id: id.id, is_decided, time_ms })
+        }));
+        torn.sort_by_key(|it| it.time_ms);
+        torn
+    }
+
+    /// Records the branches that were [torn](Self::torn) at the base.
+    pub(super) fn add_torn(&mut self, torn: &[Torn]) {
+        for Torn { log, id, is_decided, time_ms } in torn.iter().cloned() {
+            let (decided_ms, finished_ms) =
+                (is_decided.then_some(time_ms), (!is_decided).then_some(time_ms));
+            let branch = Branch { intent: None, decided_ms, finished_ms };
+            self.0.insert(BranchId { log: Bytes(log), id }, branch);
+        }
+    }
+
     /// Returns the intents that a decision names.
     ///
     /// # Errors
     /// Fails if the entries have a step without the one before it, because their stamps are wrong or a bucket has lost entries.
     pub(super) fn committed(self) -> Result<Vec<(BranchId, Intent)>, ShippingError> {
-        let torn = self.0.values().filter(|it| it.intent.is_none());
-        if let Some(first_ms) = torn.filter_map(|it| it.decided_ms.or(it.finished_ms)).min() {
+        if let Some(first_ms) = self.torn().first().map(|it| it.time_ms) {
             return Err(refused(format!(
                 "the backup has only a part of a transaction at that time; use --until {}. If a bucket lost its majority \
                  then, every later time is refused until the next base, so take one with `kvs dump now`. Otherwise the \
@@ -190,6 +233,34 @@ pub(super) mod tests {
             "{refusal}"
         );
         assert_eq!(replay("d", "x"), Some(0));
+    }
+
+    #[test]
+    fn a_stored_torn_branch_is_completed_by_its_missing_steps() {
+        for (before, after, is_decided) in [("d", "pf", true), ("pf", "d", false)] {
+            let add = |intents: &mut Intents, log: &str| {
+                log.chars().for_each(|step| intents.add(steps_in(&entry(step)).unwrap(), 9));
+            };
+            let (mut first, mut second) = (Intents::default(), Intents::default());
+            add(&mut first, before);
+            let (json, log) = (serde_json::to_value(first.torn()).unwrap(), changelog::name(2));
+            let expected = serde_json::json!([
+                { "log": log.to_vec(), "id": 2, "is_decided": is_decided, "time_ms": 9 }
+            ]);
+            assert_eq!(json, expected);
+            second.add_torn(&serde_json::from_value::<Vec<Torn>>(json).unwrap());
+            assert_eq!(second.torn(), first.torn());
+            add(&mut second, after);
+            assert!(second.torn().is_empty());
+        }
+    }
+
+    #[test]
+    fn only_a_decision_adds_data() {
+        assert_eq!(
+            String::from_iter("pdfax".chars().filter(|it| has_new_data(&entry(*it)).unwrap())),
+            "d"
+        );
     }
 
     #[test]

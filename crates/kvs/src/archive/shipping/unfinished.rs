@@ -111,15 +111,20 @@ impl Unfinished {
 
     /// Returns the reason why `time_ms` has partial data, if it has.
     pub(super) fn refusal(&self, time_ms: u64) -> Option<ShippingError> {
+        let (problem, good_ms) = self.problem(time_ms)?;
+        let spans = format!("{problem}; for the data before it, use --until {}", time(good_ms));
+        Some(ShippingError::OutsideSpan { time_ms, spans })
+    }
+
+    /// Describes the job that was unfinished at `time_ms`, and returns the last time before it.
+    pub(super) fn problem(&self, time_ms: u64) -> Option<(String, u64)> {
         let span = self.during(time_ms, time_ms).min_by_key(|span| span.from_ms)?;
         let job = if matches!(span.job, Job::Flush(_)) { "flush" } else { "restore" };
-        let before = time(span.from_ms.saturating_sub(1));
         let problem = match span.backlog_ms.is_some_and(|ms| ms <= time_ms) {
             true => format!("the records of a {job} were still being copied then"),
             false => format!("a {job} was unfinished then"),
         };
-        let spans = format!("{problem}; for the data before it, use --until {before}");
-        Some(ShippingError::OutsideSpan { time_ms, spans })
+        Some((problem, span.from_ms.saturating_sub(1)))
     }
 
     fn during(&self, from_ms: u64, to_ms: u64) -> impl Iterator<Item = &Span> {

@@ -117,7 +117,11 @@ async fn an_unfinished_restore_is_not_replayed_read_or_called_consistent() {
     let (path, reserve) = (primary.dir().join("partial"), kvs::ReserveGuard::default());
     let error = primary.repository.replay(&point, &path, reserve, &mut |_| {}).await.unwrap_err();
     assert!(error.to_string().contains("restore was unfinished") && !path.exists(), "{error}");
-    assert!(!promote(&standby, true).await.is_consistent);
+    let refused = try_promote(&standby, rehearsal(Until::Latest)).await.unwrap_err().to_string();
+    assert!(refused.contains("restore was unfinished") && refused.contains("--force"), "{refused}");
+    assert!(second[0].register::<i64>("bank").get().await.is_err());
+    let forced = PromoteOptions { is_forced: true, ..rehearsal(Until::Latest) };
+    assert!(!try_promote(&standby, forced).await.unwrap().is_consistent);
     assert_eq!(coins(&second[0], "bank").await, 0);
 
     assert!(kvs.abort_restore().await.unwrap());

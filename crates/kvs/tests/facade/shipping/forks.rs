@@ -142,6 +142,34 @@ async fn a_rolled_back_ring_resumes_its_backup_and_the_standby_waits_for_a_choic
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_at_a_fork_needs_a_choice() {
+    let original = Primary::start().await;
+    original.add_base("first").await;
+    let storage = stop(original).await;
+    // Nothing tells this copy from production, which is stopped.
+    let staging = Primary::on(start_copy(&storage, "staging").await, storage.clone()).await;
+    let nodes = [start_node(&staging.dir().join("standby")).await];
+    let (standby, _tasks) = staging.standby(&nodes).await;
+    staging.ship_coins(-1).await;
+    staging.caught_up(&standby).await;
+    stop(staging).await;
+
+    let production = Primary::on(start_copy(&storage, "production").await, storage.clone()).await;
+    let refused = try_promote(&standby, rehearsal(Until::Latest)).await.unwrap_err();
+    assert!(
+        matches!(&refused, ShippingError::Forked(fork) if fork.contains("chain 1 and chain 2")),
+        "{refused}"
+    );
+    let chosen = PromoteOptions { chain: Some(2), ..rehearsal(Until::Latest) };
+    let refused = try_promote(&standby, chosen).await.unwrap_err();
+    assert!(refused.to_string().contains("chain 2 has no base"), "{refused}");
+    production.add_base("second").await;
+    production.ship_coins(2).await;
+    try_promote(&standby, chosen).await.unwrap();
+    assert_eq!(coins(&nodes[0], "bank").await, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_time_after_a_crash_does_not_select_another_cluster() {
     let production = Primary::start().await;
     production.add_base("production").await;

@@ -3,6 +3,7 @@
 mod data;
 mod forks;
 mod losses;
+mod partial;
 mod switch;
 
 use std::collections::BTreeMap;
@@ -259,14 +260,28 @@ async fn follow(
 }
 
 async fn promote(standby: &Standby, is_rehearsal: bool) -> Promotion {
-    let (options, mut promotion) =
-        (PromoteOptions { is_rehearsal, ..PromoteOptions::default() }, None);
+    try_promote(standby, PromoteOptions { is_rehearsal, ..PromoteOptions::default() })
+        .await
+        .unwrap()
+}
+
+/// Waits until a promotion is complete or refused.
+async fn try_promote(
+    standby: &Standby,
+    options: PromoteOptions,
+) -> Result<Promotion, ShippingError> {
+    let mut outcome = None;
     until("the promotion", async || {
-        promotion = standby.promote(options).await.unwrap();
-        promotion.is_some()
+        outcome = standby.promote(options).await.transpose();
+        outcome.is_some()
     })
     .await;
-    promotion.unwrap()
+    outcome.unwrap()
+}
+
+/// Returns the options of a rehearsal, which doesn't wait for the primary.
+fn rehearsal(until: Until) -> PromoteOptions {
+    PromoteOptions { until: Some(until), is_rehearsal: true, ..PromoteOptions::default() }
 }
 
 async fn coins(kvs: &Kvs, name: &str) -> i64 {

@@ -44,7 +44,11 @@ async fn a_planned_switch_loses_no_write_and_the_successor_takes_over_the_backup
     let refused = old.shipper.resume_writes(false).await.unwrap_err();
     assert!(refused.to_string().contains("may have been promoted"), "{refused}");
     old.storage.is_unreadable.store(false, SeqCst);
-    let promotion = promote(&standby, false).await;
+    assert!(old.kvs.register::<i64>("orders").get().await.is_ok());
+    let options = PromoteOptions { is_primary_stopped: true, ..PromoteOptions::default() };
+    let promotion = try_promote(&standby, options).await.unwrap();
+    let refused = try_promote(&second, options).await.unwrap_err();
+    assert!(refused.to_string().contains("already replaced"), "{refused}");
     assert!(old.shipper.note_promotion(&id(&nodes[1])).await.is_err());
     old.shipper.note_promotion(&id(&nodes[0])).await.unwrap();
     assert!(
@@ -52,6 +56,8 @@ async fn a_planned_switch_loses_no_write_and_the_successor_takes_over_the_backup
             .write_stop()
             .is_some_and(|it| it.is_promoted && it.shipped_ms == Some(until_ms))
     );
+    assert!(matches!(old.kvs.register::<i64>("orders").get().await, Err(DbaError::Standby)));
+    assert!(old.kvs.get::<i64>("last order").await.is_err());
     assert!(promotion.time_ms >= until_ms && promotion.fence == Fence::Recorded);
     assert_eq!(coins(&nodes[0], "orders").await, acknowledged.0);
     assert!(nodes[0].get::<i64>("last order").await.unwrap() >= Some(acknowledged.1));

@@ -59,6 +59,11 @@ impl Lineage {
         self.link(chain).has_base = true;
     }
 
+    /// Makes every chain that has forked count as a side, even if it has no base. It may be the only one with production's writes.
+    pub(crate) fn add_forks(&mut self) {
+        self.links.values_mut().for_each(|it| it.has_base |= it.is_fork || it.is_contested);
+    }
+
     pub(crate) fn contest(&mut self, chain: u64) {
         self.link(chain).is_contested = true;
     }
@@ -252,6 +257,9 @@ mod tests {
         let mut lineage = lineage(&[(0, '-'), (1, '!')]);
         lineage.link(2).has_base = false;
         assert_eq!((lineage.fork("ab"), lineage.owned_by(1)), (None, vec![1]));
+        let mut of_standby = lineage.clone();
+        of_standby.add_forks();
+        assert_eq!(of_standby.heads(NOW), [1, 2]);
         lineage.add_own(2);
         assert!(lineage.fork("ab").unwrap().contains("at the same time"));
     }

@@ -6,7 +6,6 @@
 use kvs_rng::layout::Format;
 use std::time::Duration;
 
-use kvs_rng::log::shipping::ShippedEntry;
 use tokio::time::{Instant, sleep};
 
 use super::follower::Follower;
@@ -14,6 +13,7 @@ use super::state::Source;
 use crate::archive::shipping::error::{Result, refused};
 use crate::archive::shipping::format::{BaseId, Extension, SegmentId};
 use crate::archive::shipping::history::{Cluster, Succession};
+use crate::archive::shipping::intents::has_new_data;
 use crate::archive::shipping::locate::Selector;
 use crate::archive::shipping::positions::Position;
 use crate::archive::shipping::repository::intact;
@@ -91,7 +91,7 @@ impl Follower<'_> {
             source.load_began_ms = self.task.kvs.now_ms();
             let earlier = source.base.take().filter(|it| it.after.cluster != base.after.cluster);
             source.earlier_primaries.extend(earlier.map(|it| it.after.cluster));
-            (source.base, source.load) = (Some(base), source.load + 1);
+            (source.base, source.next_base, source.load) = (Some(base), None, source.load + 1);
             source.damaged.extend(damaged);
             source.damaged.drain(..source.damaged.len().saturating_sub(DAMAGED_MAX));
         };
@@ -112,6 +112,7 @@ impl Follower<'_> {
     async fn read_history(&self, chain: &SegmentId) -> Result<Option<BaseId>> {
         let mut cluster = self.repository.history_of(&chain.cluster).await?;
         cluster.lineage.add_own(chain.chain);
+        cluster.lineage.add_forks();
         let (lineage, own) = (&cluster.lineage, SegmentId::start_of(&self.task.ring()?.1).cluster);
         let (mut fork, mut other) = (lineage.fork(&chain.cluster), None);
         if let Some(succession) = cluster.succession.as_ref().filter(|it| it.successor != own) {
@@ -149,7 +150,7 @@ impl Follower<'_> {
     }
 
     /// Returns whether this standby may have applied writes that the promoted one hasn't. A primary whose writes are stopped
-    /// still ships entries without any, when a bucket gets a new owner.
+    /// still ships entries without any, when a bucket gets a new owner or finishes a transaction.
     async fn is_ahead_of(&self, succession: &Succession) -> Result<bool> {
         let (own, theirs) = (self.task.status(), &succession.last);
         let Some(own_ms) = own.time_ms.filter(|ms| *ms > succession.time_ms) else {
@@ -158,16 +159,19 @@ impl Follower<'_> {
         if !own.last.is_in_chain_of(theirs) {
             return Ok(own.last > *theirs);
         }
-        let is_extra = |entry: &ShippedEntry| {
-            entry.writes.is_some() && (succession.time_ms + 1..=own_ms).contains(&entry.time_ms)
-        };
+        let later_ms = succession.time_ms + 1..=own_ms;
         for number in theirs.number.max(1)..=own.last.number {
             let Some(segment) = self.repository.segment(&theirs.at(number)).await? else {
                 return Ok(true);
             };
             let (_, runs) = self.repository.entries(segment).await?;
-            if runs.iter().flat_map(|run| &run.entries).any(is_extra) {
-                return Ok(true);
+            let entries = runs.iter().flat_map(|run| &run.entries);
+            for writes in
+                entries.filter(|it| later_ms.contains(&it.time_ms)).flat_map(|it| &it.writes)
+            {
+                if has_new_data(writes)? {
+                    return Ok(true);
+                }
             }
         }
         Ok(false)

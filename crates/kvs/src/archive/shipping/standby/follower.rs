@@ -11,11 +11,14 @@ use kvs_rng::log::shipping::{Applied, Offsets};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
+use super::preflight::Verdict;
 use super::state::{Source, StandbyConfig, StandbyPhase, StandbyStatus};
+use super::transactions::{TornBranches, Tracker};
 use super::writer::{BaseUsers, DONE, Writer};
 use crate::archive::shipping::entries::Cut;
 use crate::archive::shipping::error::{Result, ShippingError};
 use crate::archive::shipping::format::{BaseId, Checksum, Segment, SegmentId};
+use crate::archive::shipping::intents::Intents;
 use crate::archive::shipping::repository::{Repository, intact};
 use crate::archive::shipping::unfinished::{Markers, Unfinished, markers_in};
 use crate::jobs::singleton::Singleton;
@@ -40,15 +43,15 @@ pub(super) struct Follower<'a> {
 }
 
 /// A round that is completely stored.
-struct Round {
+pub(super) struct Round {
     /// Its last segment, or a watermark if it has no entries.
-    last: Segment,
-    markers: Markers,
+    pub(super) last: Segment,
+    pub(super) markers: Markers,
     /// The time of its earliest entry.
     first_ms: u64,
 }
 
-/// Follows the backup until it has changed the id `writer`, by choosing a base or by completing a promotion.
+/// Follows the backup until it has changed the id `writer`, by choosing a base, or by completing or cancelling a promotion.
 #[boxed]
 pub(super) async fn follow(
     task: &Singleton<StandbyStatus>,
@@ -61,6 +64,9 @@ pub(super) async fn follow(
     let (repository, writer) = (&config.repository, Writer::new(task, writer, source.load)?);
     let (promote_at_ms, applying) = (source.promote_at_ms, Mutex::new(()));
     let follower = Follower { task, repository, writer, delay_ms, promote_at_ms, applying };
+    if let Some(base) = source.next_base {
+        return follower.start_from(base, None).await;
+    }
     let Some(base) = source.base else {
         return follower.choose_first_base(config.cluster.clone()).await;
     };
@@ -112,7 +118,7 @@ impl Follower<'_> {
             let reached = if is_loading { self.load(base).await? } else { reached };
             tokio::select! {
                 biased;
-                reached = self.apply_rounds(base, reached, next.insert(base.after.clone())) => reached.map(Some),
+                reached = self.apply_rounds(base, reached, next.insert(base.after.clone())) => reached,
                 () = self.follow_records(&base.after) => Ok(None),
             }
         };
@@ -170,35 +176,43 @@ impl Follower<'_> {
             (source.records_ms, source.has_record_log) =
                 (Some(base.records_ms()), base.extension.is_some());
             (source.unfinished, source.marked) = (Unfinished::default(), 0);
+            source.torn = TornBranches::default();
         };
         self.task.change(self.writer.id, Some(self.writer.id), loaded).await?;
         // The segments may have more entries up to the base's time.
         self.writer.set_checkpoint(id.after.number, DONE, id.time_ms.saturating_sub(1)).await
     }
 
-    /// Returns once the standby can be promoted.
+    /// Returns the checkpoint once the standby can be promoted, or `None` if the follower has to start again.
     async fn apply_rounds(
         &self,
         base: &BaseId,
         mut reached: Applied,
         next: &mut SegmentId,
-    ) -> Result<Applied> {
-        let mut previous = None;
-        while !self.is_promotable(reached) {
+    ) -> Result<Option<Applied>> {
+        let (mut previous, mut intents, mut verdict) = (None, None, None);
+        loop {
+            if reached.index == DONE && verdict.is_none() {
+                verdict = Some(self.check_promotion(base, reached).await?);
+            }
+            if self.is_promotable(reached) || verdict == Some(Verdict::Cancelled) {
+                return Ok((verdict == Some(Verdict::Passed)).then_some(reached));
+            }
             let first = reached.segment + u64::from(reached.index == DONE);
             *next = base.after.at(first);
             if reached.index == DONE {
                 self.hide_restored_keys(reached.time_ms, reached.time_ms).await?;
             }
             self.show_position(base, reached);
-            // Only the rounds up to the base's time overlap with it, and retention may delete it later.
-            let included = match reached.time_ms <= base.time_ms || reached.index != DONE {
-                true => self.offsets_of(base).await?,
-                false => Offsets::default(),
-            };
+            let included = self.included(base, reached).await?;
+            let mut tracker = self.tracker(reached, included.as_ref(), intents.take());
             let Round { last, markers, first_ms } =
-                self.await_round(next, reached, &mut previous).await?;
+                self.await_round(next, reached, &mut previous, tracker.as_mut()).await?;
             let (end, complete_ms) = (last.header.id.number, last.header.complete_ms);
+            // The segment that the check has missed is back.
+            if verdict == Some(Verdict::Unknown) && self.promote_at_ms <= Some(complete_ms) {
+                return Ok(None);
+            }
             while self.promote_at_ms.is_none() && self.limit_ms().max(reached.time_ms) < complete_ms
             {
                 // After idle time, the standby is up to date long before the next round is due.
@@ -216,11 +230,14 @@ impl Follower<'_> {
                 last.extension.map_or(0, |it| complete_ms.saturating_sub(it.records_ms));
             self.store_markers(markers, end, reached.time_ms).await?;
             self.note_records(records_ms.unwrap_or(0), time_ms).await?;
+            if let Some(tracker) = &tracker {
+                self.store_torn(tracker, end).await?;
+            }
             // A round that is resumed has hidden its keys already.
             if reached.index == DONE {
                 self.hide_restored_keys(reached.time_ms, time_ms).await?;
             }
-            let mut cut = cut_at(time_ms, &last, included);
+            let mut cut = cut_at(time_ms, &last, included.unwrap_or_default());
             for number in first..end {
                 self.apply(
                     self.repository.existing_segment(&next.at(number)).await?,
@@ -232,13 +249,14 @@ impl Follower<'_> {
             self.apply(last, &mut cut, time_ms).await?;
             reached = self.writer.set_checkpoint(end, DONE, time_ms).await?;
             // Another follower may be ahead.
-            previous = previous.filter(|_| (reached.segment, reached.index) == (end, DONE));
+            let is_own = (reached.segment, reached.index) == (end, DONE);
+            previous = previous.filter(|_| is_own);
+            intents = tracker.and_then(|it| it.intents).filter(|_| is_own);
             self.task.update(|it| {
                 (it.records_ms, it.records_lag_ms) = (records_ms.or(it.records_ms), records_lag_ms);
                 (it.idle_ms, it.error) = (idle_ms, None);
             });
         }
-        Ok(reached)
     }
 
     /// Stores the markers of the round whose last segment is `end`, unless an earlier attempt has.
@@ -272,11 +290,30 @@ impl Follower<'_> {
         self.writer.set_loading(keys).await
     }
 
-    /// Returns the last entries that `base` includes. Without them, those entries are applied again, with the same result.
-    async fn offsets_of(&self, base: &BaseId) -> Result<Offsets> {
-        Ok(intact(self.repository.base(base).await)?
-            .map(|base| base.header.offsets)
-            .unwrap_or_default())
+    /// Returns the last entries that `base` includes, or `None` if it is gone. Those entries are then applied again, with the same
+    /// result.
+    pub(super) async fn included(
+        &self,
+        base: &BaseId,
+        reached: Applied,
+    ) -> Result<Option<Offsets>> {
+        // Only the rounds up to the base's time overlap with it, and retention may delete it later.
+        if reached.time_ms > base.time_ms && reached.index == DONE {
+            return Ok(Some(Offsets::default()));
+        }
+        Ok(intact(self.repository.base(base).await)?.map(|base| base.header.offsets))
+    }
+
+    /// Returns a tracker for the entries after `reached`, unless the standby may have some of them already.
+    pub(super) fn tracker(
+        &self,
+        reached: Applied,
+        included: Option<&Offsets>,
+        intents: Option<Intents>,
+    ) -> Option<Tracker> {
+        let until_ms = self.promote_at_ms.unwrap_or(u64::MAX).max(reached.time_ms);
+        let cut = Cut::new(included.filter(|_| reached.index == DONE)?.clone(), until_ms);
+        Some(Tracker { reached, cut, intents })
     }
 
     async fn apply(&self, segment: Segment, cut: &mut Cut, time_ms: u64) -> Result<()> {
@@ -285,11 +322,12 @@ impl Follower<'_> {
     }
 
     /// Verifies the segments from `next` to the end of their round. A watermark after `reached` is a round too.
-    async fn await_round(
+    pub(super) async fn await_round(
         &self,
         next: &mut SegmentId,
         reached: Applied,
         previous: &mut Option<Checksum>,
+        mut tracker: Option<&mut Tracker>,
     ) -> Result<Round> {
         let (mut markers, mut first_ms, mut idle_after_ms) =
             (Markers::new(), u64::MAX, (reached.index == DONE).then_some(reached.time_ms));
@@ -305,6 +343,9 @@ impl Follower<'_> {
                 .iter()
                 .flat_map(|run| &run.entries)
                 .fold(first_ms, |ms, entry| ms.min(entry.time_ms));
+            if let Some(tracker) = tracker.as_deref_mut() {
+                self.track(tracker, runs).await?;
+            }
             if last.header.ends_round {
                 return Ok(Round { last, markers, first_ms });
             }

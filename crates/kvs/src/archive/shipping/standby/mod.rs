@@ -6,6 +6,8 @@
 //!
 //! - `state`: what the layout stores, and the status. `control`: becoming a standby. `promotion`: ceasing to be one.
 //! - `course`: chooses the base to start from, and watches for forks. `follower`: decides what to apply next.
+//! - `target`: chooses the time and the side of a fork for a promotion. `preflight`: refuses a time with partial data.
+//! - `transactions`: finds the transactions of which the standby has only a part.
 //! - `writer`: applies it to the buckets. `records`: the same for records.
 //! - `import`: gives the keys of a live import their real TTLs.
 
@@ -13,9 +15,12 @@ mod control;
 mod course;
 mod follower;
 mod import;
+mod preflight;
 mod promotion;
 mod records;
 mod state;
+mod target;
+mod transactions;
 mod writer;
 
 pub use control::Standby;

@@ -4,59 +4,75 @@ use std::time::Duration;
 
 use kvs_macros::boxed;
 use kvs_rng::log::shipping::Applied;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::control::Standby;
 use super::state::{Fence, Promotion, Source, StandbyConfig, StandbyStatus};
+use super::target::Target;
 use super::writer::{DONE, Writer};
-use crate::archive::shipping::error::{Result, ShippingError, refused, time};
+use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::SegmentId;
 use crate::archive::shipping::history::Succession;
-use crate::archive::shipping::locate::{Selector, Until};
+use crate::archive::shipping::locate::Until;
 use crate::archive::shipping::repository::Repository;
 use crate::archive::shipping::state::Fields;
 use crate::jobs::singleton::Singleton;
 
-/// How long a promotion may take to find its time in the backup.
-const LOCATE_MAX: Duration = Duration::from_secs(10);
 /// How long a forced promotion waits for the round that is being applied.
 const ROUND_MAX: Duration = Duration::from_secs(6);
-/// How long one call waits for a promotion.
+/// How long one call waits for a promotion, and how often it looks.
 const WAIT_MAX: Duration = Duration::from_secs(1);
+const WAIT_PAUSE: Duration = Duration::from_millis(50);
+/// How long the reason for a cancelled promotion waits for the caller that has begun it.
+const REFUSAL_MS_MAX: u64 = 30_000;
 /// How long a promotion waits for the storage to record it, and the pause between later attempts.
 const FENCE_MAX: Duration = Duration::from_secs(2);
 const FENCE_PAUSE: Duration = Duration::from_secs(15);
-
-const FORCE: &str = "to promote the standby with the data that it has, use --force";
+/// How long a promotion waits for an old primary that stores nothing, and for one that keeps shipping. The primary looks for a
+/// promotion every 3 s.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+const STOP_MAX: Duration = Duration::from_secs(15);
+const STOP_PAUSE: Duration = Duration::from_millis(500);
 
 /// How to promote a standby.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PromoteOptions {
     /// The time up to which the backup is applied first. The default is the latest time, but a standby with a delay has none.
     pub until: Option<Until>,
-    /// Whether nothing more is applied, so that the backup isn't needed.
+    /// A chain on the wanted side of a fork. It is needed until the fork is resolved.
+    pub chain: Option<u64>,
+    /// Whether nothing more is applied or checked, so that the backup isn't needed.
     pub is_forced: bool,
-    /// Whether the primary stays in service. Otherwise it refuses writes once it sees the promotion.
+    /// Whether the primary stays in service. Otherwise it refuses reads and writes once it sees the promotion.
     pub is_rehearsal: bool,
+    /// Whether the caller has stopped the primary's writes, so that the promotion need not wait for that.
+    pub is_primary_stopped: bool,
 }
 
 impl Standby {
     /// Makes the standby accept writes. That continues after any crash.
     ///
     /// Returns `None` if the promotion is still in progress after a second. A repeated call only waits, and returns the same result.
+    /// A forced call may take about 25 s.
+    ///
+    /// # Errors
+    /// Unless the promotion is forced, it is refused if its data would be incomplete, if the backup has forked, or if another
+    /// standby has replaced the primary. The ring then remains a standby, and the next call begins another promotion.
     #[boxed]
     pub async fn promote(&self, options: PromoteOptions) -> Result<Option<Promotion>> {
         if let (Some(writer), source) = self.task.source()?
-            && (options.is_forced || source.promote_at_ms.is_none())
+            && (options.is_forced
+                || source.promote_at_ms.is_none() && !self.is_refused(&source, options))
         {
-            let at_ms = if options.is_forced {
-                0
-            } else {
-                self.promotion_time(writer, &source, options.until).await?
+            let Target { time_ms, base } = match options.is_forced {
+                true => Target::default(),
+                false => self.target(writer, &source, options).await?,
             };
             let begin = |source: &mut Source| {
-                source.promote_at_ms = Some(at_ms);
+                (source.promote_at_ms, source.next_base) = (Some(time_ms), base);
+                (source.is_checked, source.refusal) = (false, None);
                 source.is_rehearsal |= options.is_rehearsal;
+                source.is_primary_stopped = options.is_primary_stopped;
                 source.location = self.config.as_ref().map(|it| it.repository.location());
             };
             self.task.change(writer, Some(writer + 1), begin).await?;
@@ -66,10 +82,12 @@ impl Standby {
             let _ = timeout(ROUND_MAX, self.until_writer(|now| now.is_none())).await;
             if let (Some(writer), source) = self.task.source()? {
                 let reached = Writer::new(&self.task, writer, source.load)?.checkpoint().await?;
-                let finished = self
-                    .task
-                    .finish(writer, reached, self.config.as_ref().map(|it| &it.repository))
-                    .await;
+                let repository = self.config.as_ref().map(|it| &it.repository);
+                let finished = tokio::select! {
+                    biased;
+                    finished = self.task.finish(writer, reached, repository) => finished,
+                    () = self.until_writer(|now| now.is_none()) => Ok(()),
+                };
                 if self.outcome().await?.is_none() {
                     finished?;
                 }
@@ -78,66 +96,31 @@ impl Standby {
         self.outcome().await
     }
 
+    /// Returns whether this promotion has just been cancelled, and no caller knows that yet.
+    fn is_refused(&self, source: &Source, options: PromoteOptions) -> bool {
+        let Some(refusal) = &source.refusal else { return false };
+        let is_other = matches!(options.until, Some(Until::Time(ms)) if ms != refusal.time_ms);
+        !is_other && self.task.kvs.now_ms().abs_diff(refusal.at_ms) <= REFUSAL_MS_MAX
+    }
+
     async fn outcome(&self) -> Result<Option<Promotion>> {
-        let _ = timeout(WAIT_MAX, self.until_writer(|now| now.is_none())).await;
+        let until = Instant::now() + WAIT_MAX;
+        while Instant::now() < until
+            && matches!(self.task.source()?, (Some(_), Source { refusal: None, .. }))
+        {
+            sleep(WAIT_PAUSE).await;
+        }
         match self.task.source()? {
             (None, Source { promotion: None, .. }) => Err(refused("this cluster is not a standby")),
             (None, _) if self.task.ring()?.1.is_stopped_primary() => Err(refused(
                 "this cluster is not a standby, but a primary whose writes are stopped; see `kvs dump status`",
             )),
+            (Some(writer), Source { refusal: Some(refusal), .. }) => {
+                // If this fails, the next call gets the same reason.
+                let _ = self.task.change(writer, Some(writer), |it| it.refusal = None).await;
+                Err(refused(refusal.reason))
+            }
             (_, source) => Ok(source.promotion),
-        }
-    }
-
-    async fn promotion_time(
-        &self,
-        writer: u64,
-        source: &Source,
-        until: Option<Until>,
-    ) -> Result<u64> {
-        let config = self
-            .config
-            .as_ref()
-            .ok_or_else(|| refused(format!("this node has no --standby-of; {FORCE}")))?;
-        let until = until.or(config.delay.is_zero().then_some(Until::Latest)).ok_or_else(|| {
-            refused("this standby has a delay; choose `--until latest` to catch up, or `--until TIME` to stop before a mistake")
-        })?;
-        let chain = source.base.as_ref().map(|base| &base.after);
-        let cluster = chain.map(|it| it.cluster.clone()).or(config.cluster.clone());
-        let (selector, known) = (
-            Selector { cluster, chain: chain.map(|it| it.chain), target: None },
-            self.task.status().last,
-        );
-        let locate = async {
-            // Retention keeps the standby's segments even if their base is gone, provided that it knows the standby.
-            if let Until::Time(ms) = until
-                && chain.is_some_and(|it| it.is_in_chain_of(&known))
-                && config.repository.exists(&known.name()).await?
-                && config.repository.end_ms(&known).await? >= Some(ms)
-            {
-                return Ok(ms);
-            }
-            config.repository.locate_from(&selector, until, Some(&known)).await.map(|it| it.time_ms)
-        };
-        let located = timeout(LOCATE_MAX, locate).await;
-        // The follower is still running, so this check comes last.
-        let reached = Writer::new(&self.task, writer, source.load)?.checkpoint().await?.time_ms;
-        let reached = reached.max(source.base.as_ref().map_or(0, |base| base.time_ms));
-        if matches!(until, Until::Time(ms) if ms < reached) {
-            return Err(refused(format!(
-                "the standby has already reached {}; restore an earlier time with `kvs dump load --until`",
-                time(reached)
-            )));
-        }
-        match located {
-            Ok(Ok(time_ms)) => Ok(time_ms),
-            Ok(Err(
-                error @ (ShippingError::OutsideSpan { .. } | ShippingError::SeveralClusters { .. }),
-            )) => Err(error),
-            Ok(Err(error)) => Err(refused(format!("{error}; {FORCE}"))),
-            Err(_elapsed) => {
-                Err(refused(format!("{} doesn't respond; {FORCE}", config.repository.location())))
-            }
         }
     }
 
@@ -184,15 +167,29 @@ impl Singleton<StandbyStatus> {
         let (source, time_ms) =
             (Source { last_segment: reached.segment, ..self.source()?.1 }, reached.time_ms);
         // A forced promotion doesn't need the bucket of the settings. The Redis ports apply them once it is available.
-        if source.promote_at_ms != Some(0) {
+        if !source.is_forced() {
             applied?;
         }
+        let fence = self.fence(&source, time_ms, repository).await?;
+        if let Some((repository, base)) = repository.zip(source.base.as_ref())
+            && fence == Fence::Recorded
+            && !source.is_primary_stopped
+        {
+            let stopped = until_primary_stops(repository, base.after.at(reached.segment));
+            if timeout(STOP_MAX, Box::pin(stopped)).await.is_err() {
+                tracing::warn!(
+                    "the old primary has not been seen to stop; keep its clients away from it"
+                );
+            }
+        }
+        let is_torn = !source.is_checked && !source.torn.at(reached.segment).is_empty();
+        let is_partial = is_torn || source.unfinished.problem(time_ms).is_some();
         let promotion = Promotion {
             time_ms,
             records_ms: source.records_time(self.status().records_ms.min(Some(time_ms))),
-            is_consistent: reached.index == DONE && source.unfinished.refusal(time_ms).is_none(),
+            is_consistent: reached.index == DONE && !is_partial,
             cluster: source.base.as_ref().map(|base| base.after.cluster.clone()),
-            fence: self.fence(&source, time_ms, repository).await?,
+            fence,
         };
         tracing::info!(?promotion, "promoting the standby");
         self.change(writer, None, |it| {
@@ -230,5 +227,23 @@ impl Singleton<StandbyStatus> {
             tracing::debug!(%error, "cannot write to the primary's backup");
         }
         Ok(fence)
+    }
+}
+
+/// Waits until the primary that has stored the segment `last` has seen the promotion, or has fallen silent.
+///
+/// The primary looks before each round. One may have begun already, so it has stopped its writes once it has completed two more.
+async fn until_primary_stops(repository: &Repository, mut last: SegmentId) {
+    let (mut end_ms, mut rounds, mut heard) = (None, 0, Instant::now());
+    while rounds < 2 && heard.elapsed() < SILENCE_MAX {
+        if let Ok(Some(later)) = repository.last_after(&last).await {
+            (last, heard) = (later, Instant::now());
+        }
+        if let Ok(Some(now_ms)) = repository.end_ms(&last).await
+            && end_ms.replace(now_ms).is_some_and(|before_ms| before_ms < now_ms)
+        {
+            (rounds, heard) = (rounds + 1, Instant::now());
+        }
+        sleep(STOP_PAUSE).await;
     }
 }

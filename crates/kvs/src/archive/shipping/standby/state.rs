@@ -6,6 +6,7 @@ use kvs_rng::identity::NodeId;
 use kvs_rng::layout::Shipping;
 use serde::{Deserialize, Serialize};
 
+use super::transactions::TornBranches;
 use crate::archive::shipping::error::{Result, ShippingError, refused};
 use crate::archive::shipping::format::{BaseId, SegmentId};
 use crate::archive::shipping::repository::Repository;
@@ -28,7 +29,7 @@ pub struct StandbyConfig {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum StandbyPhase {
-    /// It has no base yet, or its follower hasn't reported since this node started.
+    /// It has no base yet, so reads are refused, or its follower hasn't reported since this node started.
     #[default]
     Waiting,
     /// It is loading a base, so reads are refused.
@@ -110,8 +111,8 @@ pub struct Promotion {
     pub time_ms: u64,
     /// The time of the records. Some are newer if they were being updated from the next base.
     pub records_ms: Option<u64>,
-    /// `false` if the promotion was forced while only some buckets had reached that time, or if the primary had an
-    /// unfinished replacing restore or flush then.
+    /// `false` if the promotion was forced while only some buckets had reached that time, or while the standby had a part of a
+    /// replacing restore, a flush or a transaction.
     pub is_consistent: bool,
     /// The short id of the old primary.
     #[serde(default)]
@@ -142,7 +143,14 @@ pub(super) struct Source {
     pub(super) has_record_log: bool,
     /// The time that a promotion advances to.
     pub(super) promote_at_ms: Option<u64>,
+    /// The base that the promotion must load first, because its time is in another chain.
+    pub(super) next_base: Option<BaseId>,
+    /// Whether the data at that time is known to be complete.
+    pub(super) is_checked: bool,
+    /// Why the last promotion was cancelled, until a caller has been told.
+    pub(super) refusal: Option<Refusal>,
     pub(super) is_rehearsal: bool,
+    pub(super) is_primary_stopped: bool,
     /// The path or URL of the backup at the time of the promotion.
     pub(super) location: Option<String>,
     pub(super) promotion: Option<Promotion>,
@@ -151,11 +159,26 @@ pub(super) struct Source {
     /// The primary's recent restores and flushes, and the last segment whose markers they include.
     pub(super) unfinished: Unfinished,
     pub(super) marked: u64,
+    pub(super) torn: TornBranches,
+}
+
+/// The reason why the follower has cancelled a promotion.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Refusal {
+    pub(super) reason: String,
+    /// The time that the promotion was to reach, and when it was cancelled.
+    pub(super) time_ms: u64,
+    pub(super) at_ms: u64,
 }
 
 impl Fields for Source {}
 
 impl Source {
+    /// Returns whether a promotion has begun that applies nothing more.
+    pub(super) fn is_forced(&self) -> bool {
+        self.promote_at_ms == Some(0)
+    }
+
     /// Returns the time of the records, given that of the last copies that were applied.
     pub(super) fn records_time(&self, copied_ms: Option<u64>) -> Option<u64> {
         self.records_ms

@@ -241,11 +241,29 @@ impl<'a> Writer<'a> {
         for bucket in [Bucket(0), of_users] {
             self.step(bucket, flush(bucket)).await?;
         }
-        let (store, mut steps, mut from) = (self.node.entities(), Steps::default(), 1);
-        while let Some((bucket, _)) = store.cluster().part(from).await? {
-            steps.by_bucket.insert(Bucket(bucket), vec![(0, flush(Bucket(bucket)))]);
-            from = bucket + 1;
+        let mut steps = Steps::default();
+        for bucket in self.used_buckets(1).await? {
+            steps.by_bucket.insert(bucket, vec![(0, flush(bucket))]);
         }
         self.run(steps).await
+    }
+
+    /// Returns writes that would store the standby's intents and decisions.
+    #[boxed]
+    pub(super) async fn open_transactions(&self) -> Result<Vec<Writes>> {
+        let (logs, buckets) = (self.node.logs(), self.used_buckets(0).await?);
+        let reads =
+            Vec::from_iter(buckets.into_iter().map(|it| logs.open_transactions(self.id, it)));
+        Ok(stream::iter(reads).buffered(AT_ONCE).try_concat().await?)
+    }
+
+    /// Returns the buckets that may have rows, starting at the number `from`.
+    async fn used_buckets(&self, mut from: u32) -> Result<Vec<Bucket>> {
+        let (store, mut used) = (self.node.entities(), Vec::new());
+        while let Some((bucket, _)) = store.cluster().part(from).await? {
+            used.push(Bucket(bucket));
+            from = bucket + 1;
+        }
+        Ok(used)
     }
 }
