@@ -33,6 +33,10 @@ export interface components {
         /** @description The rules to change. Changes to a league start with its next period. */
         Alter: {
             cohort?: number | null;
+            /**
+             * Format: int32
+             * @description `null` keeps all periods.
+             */
             keep?: number | null;
             /**
              * Format: int64
@@ -86,6 +90,10 @@ export interface components {
              */
             cohort?: number | null;
             columns: components["schemas"]["DeclaredColumn"][];
+            /**
+             * Format: int32
+             * @description How many closed periods of each kind stay readable. By default, all do.
+             */
             keep?: number | null;
             limit?: number | null;
             periods?: components["schemas"]["BoardCycle"][] | null;
@@ -154,7 +162,7 @@ export interface components {
         BoardOutcomes: {
             /** @description In the order of the names. */
             boards: components["schemas"]["BoardOutcome"][];
-            /** @description Whether all boards have applied their entries. */
+            /** @description Whether all boards have applied their entries. A call for which that is false fails. */
             complete: boolean;
         };
         /** @description A page of a board. */
@@ -196,7 +204,11 @@ export interface components {
              */
             cohort?: number;
             columns: components["schemas"]["BoardColumn"][];
-            keep: number;
+            /**
+             * Format: int32
+             * @description Null if the board keeps all periods.
+             */
+            keep: number | null;
             limit: number | null;
             periods: components["schemas"]["BoardCycle"][];
             promote?: number;
@@ -356,15 +368,22 @@ export interface components {
          * @description Why a request has failed. Unlike the message, a code never changes. Later releases may add codes.
          * @enum {string}
          */
-        ErrorCode: "condition_failed" | "conflict" | "different_groups" | "forbidden" | "in_progress" | "internal" | "invalid" | "key_reused" | "no_space" | "not_an_integer" | "not_found" | "not_unique" | "overflow" | "period_closed" | "precondition_failed" | "standby" | "timeout" | "too_large" | "too_many_requests" | "unauthorized" | "unavailable" | "wrong_type";
+        ErrorCode: "condition_failed" | "conflict" | "different_groups" | "forbidden" | "in_progress" | "incomplete" | "internal" | "invalid" | "key_expired" | "key_reused" | "no_space" | "not_an_integer" | "not_found" | "not_unique" | "overflow" | "period_closed" | "precondition_failed" | "standby" | "timeout" | "too_large" | "too_many_requests" | "unauthorized" | "unavailable" | "wrong_type";
         /** @description The body of an error response. Without `changed` and `retry`, nothing changed. */
         ErrorResponse: {
+            /** @description What a call on many boards did on each of them, in the order of the names. */
+            boards?: components["schemas"]["BoardOutcome"][];
             changed?: components["schemas"]["Changed"];
             code: components["schemas"]["ErrorCode"];
             /** @description What happened, and what to do. */
             error: string;
             /** @description The value that a failed condition has found, unless it is large. Null if the target is absent. */
             found?: unknown;
+            /**
+             * Format: int64
+             * @description With `key_expired`, the cluster's time in Unix milliseconds, by which a client dates its next keys.
+             */
+            now_ms?: number;
             /** @description Whether the same request may succeed later. */
             retry?: boolean;
             /**
@@ -522,6 +541,11 @@ export interface components {
             fields: {
                 [key: string]: unknown;
             };
+            /**
+             * Format: int64
+             * @description The number of table records or hashes that are left out because they don't fit the fields.
+             */
+            skipped: number;
         };
         JsonObject: object;
         JsonScore: number | bigint | readonly (number | bigint)[];
@@ -572,7 +596,7 @@ export interface components {
         /** @description Where a member was found. */
         Memberships: {
             boards: components["schemas"]["Membership"][];
-            /** @description The boards that still have the member after an erasure, because the user may not write them. */
+            /** @description The boards that still have the member after an erasure, because the user may not write them. Such an erasure fails. */
             denied: string[];
         };
         /** @description A member of a set or a board. */
@@ -618,7 +642,9 @@ export interface components {
             };
             correct_many: {
                 json: components["schemas"]["CorrectMany"];
-                query: Record<string, never>;
+                query: {
+                    dry_run: boolean;
+                };
                 response: components["schemas"]["BoardOutcomes"];
             };
             correct_scores: {
@@ -991,6 +1017,7 @@ export interface components {
             put_record: {
                 json: null;
                 query: {
+                    causal_token: string;
                     for: string;
                     typed: boolean;
                 };
@@ -1123,6 +1150,7 @@ export interface components {
             submit_many: {
                 json: components["schemas"]["SubmitMany"];
                 query: {
+                    dry_run: boolean;
                     period: string;
                 };
                 response: components["schemas"]["BoardOutcomes"];

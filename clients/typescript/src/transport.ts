@@ -4,7 +4,15 @@ import { Attempt, Redirect, Refusal } from "./attempt.js";
 import { Credentials } from "./credentials.js";
 import { classOf, invalid, KvsError } from "./error.js";
 import { routes } from "./generated.js";
-import { type Arguments, buildRequest, keyHeader, type OperationId, type Options, type Reply, type Request } from "./request.js";
+import {
+  type Arguments,
+  buildRequest,
+  keyHeader,
+  type OperationId,
+  type Options,
+  type Reply,
+  type Request,
+} from "./request.js";
 import { Routing } from "./routing.js";
 import type { KvsOptions } from "./types.js";
 import { type Clock, WriteKey } from "./write-key.js";

@@ -40,7 +40,10 @@ test("leagues, closings and corrections", async () => {
   await fails(board.period("season:1").add("a", 1), "conflict");
   await board.correct("add", [{ member: "b", score: 99 }], { periods: ["season:1"] });
   same((await board.results({ pageSize: 2 }).toArray()).flatMap(members), ["b", "a", "c", "d"]);
-  const { boards } = await fails(kvs.boards().submitMany("add", [{ board: "none", member: "a", score: 1 }]), "conflict");
+  const { boards } = await fails(
+    kvs.boards().submitMany("add", [{ board: "none", member: "a", score: 1 }]),
+    "conflict",
+  );
   same(boards[0]?.status, "refused");
 });
 

@@ -140,10 +140,10 @@ test("a client with a wrong clock works", async (t) => {
   const [board, now] = [await declared("clock/board"), Date.now];
   for (const hours of [-24, 24]) {
     const clock = t.mock.method(Date, "now", () => now() + hours * 3_600_000);
-    await client()
+    await client({})
       .boards()
       .submitMany("add", [{ board: board.name, member: "ann", score: 1 }]);
-    await client().board(board.name).add("ann", 1);
+    await client({}).board(board.name).add("ann", 1);
     clock.mock.restore();
   }
   same((await board.get("ann"))?.score, [4]);

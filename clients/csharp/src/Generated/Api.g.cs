@@ -47,12 +47,13 @@ internal static class Api
             OwnerKey = board,
         };
 
-    public static Request<BoardOutcomes> CorrectMany(CorrectMany json, string? idempotencyKey) =>
+    public static Request<BoardOutcomes> CorrectMany(CorrectMany json, string? idempotencyKey, bool? dryRun = null) =>
         new(HttpMethod.Post, "/v1/correct-many")
         {
             Json = json,
             IsWrite = true,
             IdempotencyKey = idempotencyKey,
+            Query = [("dry_run", dryRun)],
         };
 
     public static Request<BoardUpdated> CorrectScores(string board, Correct json, string? idempotencyKey) =>
@@ -569,13 +570,13 @@ internal static class Api
             Json = json,
         };
 
-    public static Request<BoardOutcomes> SubmitMany(SubmitMany json, string? idempotencyKey, string? period = null) =>
+    public static Request<BoardOutcomes> SubmitMany(SubmitMany json, string? idempotencyKey, string? period = null, bool? dryRun = null) =>
         new(HttpMethod.Post, "/v1/submit-many")
         {
             Json = json,
             IsWrite = true,
             IdempotencyKey = idempotencyKey,
-            Query = [("period", period)],
+            Query = [("period", period), ("dry_run", dryRun)],
         };
 
     public static Request<SubmitResult> SubmitScore(string board, string member, Submit json, string? idempotencyKey, string? period = null, bool? shared = null) =>

@@ -42,7 +42,7 @@ public sealed partial record BoardChanges
     [JsonPropertyName("cohort")]
     public int? Cohort { get; init; }
 
-    /// <summary>How many closed periods of each kind stay readable.</summary>
+    /// <summary><c>null</c> keeps all periods.</summary>
     [JsonPropertyName("keep")]
     public int? Keep { get; init; }
 
@@ -149,7 +149,7 @@ public sealed partial record BoardDeclaration
     [JsonPropertyName("columns")]
     public required IReadOnlyList<DeclaredColumn> Columns { get; init; }
 
-    /// <summary>How many closed periods of each kind stay readable.</summary>
+    /// <summary>How many closed periods of each kind stay readable. By default, all do.</summary>
     [JsonPropertyName("keep")]
     public int? Keep { get; init; }
 
@@ -298,7 +298,7 @@ public sealed partial record BoardOutcomes
     [JsonPropertyName("boards")]
     public required IReadOnlyList<BoardOutcome> Boards { get; init; }
 
-    /// <summary>Whether all boards have applied their entries.</summary>
+    /// <summary>Whether all boards have applied their entries. A call for which that is false fails.</summary>
     [JsonPropertyName("complete")]
     public required bool Complete { get; init; }
 }
@@ -376,9 +376,9 @@ public sealed partial record BoardRules
     [JsonPropertyName("columns")]
     public required IReadOnlyList<BoardColumn> Columns { get; init; }
 
-    /// <summary>How many closed periods of each kind stay readable.</summary>
+    /// <summary>Null if the board keeps all periods.</summary>
     [JsonPropertyName("keep")]
-    public required int Keep { get; init; }
+    public int? Keep { get; init; }
 
     /// <summary>The maximum number of members in a period.</summary>
     [JsonPropertyName("limit")]
@@ -718,11 +718,17 @@ public static class ErrorCode
     /// <summary><c>in_progress</c></summary>
     public const string InProgress = "in_progress";
 
+    /// <summary><c>incomplete</c></summary>
+    public const string Incomplete = "incomplete";
+
     /// <summary><c>internal</c></summary>
     public const string Internal = "internal";
 
     /// <summary><c>invalid</c></summary>
     public const string Invalid = "invalid";
+
+    /// <summary><c>key_expired</c></summary>
+    public const string KeyExpired = "key_expired";
 
     /// <summary><c>key_reused</c></summary>
     public const string KeyReused = "key_reused";
@@ -974,6 +980,10 @@ public sealed partial record IndexInfo
     /// <summary>The type of each field: a string such as <c>text</c>, or an object with the language of stemmed text.</summary>
     [JsonPropertyName("fields")]
     public required IReadOnlyDictionary<string, JsonElement> Fields { get; init; }
+
+    /// <summary>The number of table records or hashes that are left out because they don't fit the fields.</summary>
+    [JsonPropertyName("skipped")]
+    public required long Skipped { get; init; }
 }
 
 internal sealed partial record KeyStep
@@ -1073,7 +1083,7 @@ public sealed partial record Memberships
     [JsonPropertyName("boards")]
     public required IReadOnlyList<Membership> Boards { get; init; }
 
-    /// <summary>The boards that still have the member after an erasure, because the user may not write them.</summary>
+    /// <summary>The boards that still have the member after an erasure, because the user may not write them. Such an erasure fails.</summary>
     [JsonPropertyName("denied")]
     public required IReadOnlyList<string> Denied { get; init; }
 }

@@ -17,7 +17,7 @@ class Clock:
 
 
 class WriteKey:
-    """The key of one call: the caller's, or one that carries its time, so that a node refuses a late retry."""
+    """A call's key: the caller's, or one that carries its time, so that a node refuses a late retry."""
 
     def __init__(self, clock: Clock, given: str | None) -> None:
         self._clock = clock

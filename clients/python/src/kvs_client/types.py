@@ -112,7 +112,7 @@ class BoardOutcomes(TypedDict):
     """
     complete: bool
     """
-    Whether all boards have applied their entries.
+    Whether all boards have applied their entries. A call for which that is false fails.
     """
 
 
@@ -223,8 +223,10 @@ ErrorCode: TypeAlias = Literal[
     "different_groups",
     "forbidden",
     "in_progress",
+    "incomplete",
     "internal",
     "invalid",
+    "key_expired",
     "key_reused",
     "no_space",
     "not_an_integer",
@@ -411,6 +413,10 @@ class IndexInfo(TypedDict):
     """
     The type of each field: a string such as `text`, or an object with the language of stemmed text.
     """
+    skipped: int
+    """
+    The number of table records or hashes that are left out because they don't fit the fields.
+    """
 
 
 class IndexNames(TypedDict):
@@ -493,7 +499,7 @@ class Memberships(TypedDict):
     boards: list[Membership]
     denied: list[str]
     """
-    The boards that still have the member after an erasure, because the user may not write them.
+    The boards that still have the member after an erasure, because the user may not write them. Such an erasure fails.
     """
 
 
@@ -732,6 +738,9 @@ class Alter(TypedDict):
 
     cohort: NotRequired[int | None]
     keep: NotRequired[int | None]
+    """
+    `null` keeps all periods.
+    """
     limit: NotRequired[int | None]
     """
     `null` removes the limit.
@@ -775,6 +784,9 @@ class BoardDeclaration(TypedDict):
     """
     columns: list[DeclaredColumn]
     keep: NotRequired[int | None]
+    """
+    How many closed periods of each kind stay readable. By default, all do.
+    """
     limit: NotRequired[int | None]
     periods: NotRequired[list[BoardCycle] | None]
     promote: NotRequired[int | None]
@@ -845,7 +857,10 @@ class BoardRules(TypedDict):
     The seats in a cohort. Only a league has this field and the next three.
     """
     columns: list[BoardColumn]
-    keep: int
+    keep: int | None
+    """
+    Null if the board keeps all periods.
+    """
     limit: int | None
     periods: list[BoardCycle]
     promote: NotRequired[int]

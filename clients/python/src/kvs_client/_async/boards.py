@@ -5,15 +5,13 @@ import tempfile
 from collections.abc import AsyncIterator, Iterable
 from typing import Any, Self, Unpack
 
-import httpx
-
 from .. import tx, types
 from .._batches import batches
 from .._events import LiveBoardEntry
 from .._runtime import AsyncItems
 from .._scores import Data, Score, encode_data
-from .._wire import Query, decode, decode_name, names, segment
-from ..errors import InvalidError, KvsError, UnavailableError
+from .._wire import Query, decode_name, names, segment
+from ..errors import InvalidError, KvsError
 from .handle import AsyncHandle
 from .live import AsyncLiveBoard
 from .ranking import write_ranking

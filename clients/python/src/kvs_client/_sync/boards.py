@@ -3,19 +3,16 @@
 
 import copy
 import tempfile
-import uuid
 from collections.abc import Iterable, Iterator
 from typing import Any, Self, Unpack
-
-import httpx
 
 from .. import tx, types
 from .._batches import batches
 from .._events import LiveBoardEntry
 from .._runtime import Items
 from .._scores import Data, Score, encode_data
-from .._wire import Query, decode, decode_name, names, segment
-from ..errors import InvalidError, KvsError, UnavailableError
+from .._wire import Query, decode_name, names, segment
+from ..errors import InvalidError, KvsError
 from .handle import Handle
 from .live import LiveBoard
 from .ranking import write_ranking
@@ -340,7 +337,7 @@ class Boards:
         period: str | None = None,
         idempotency_key: str | None = None,
     ) -> types.BoardOutcomes:
-        """Retries until each board has applied or refused its entries. Check `complete` for refusals."""
+        """Retries until each board has applied or refused its entries. A refusal raises `ConflictError`."""
         query, body = {"period": period}, {"mode": mode, "entries": list(entries)}
         return self._in_batches("/submit-many", idempotency_key, query, body)
 
@@ -370,23 +367,32 @@ class Boards:
         )
 
     def _in_batches(
-        self, path: str, key: str | None, query: Query, body: dict[str, Any]
+        self, path: str, given_key: str | None, query: Query, body: dict[str, Any]
     ) -> types.BoardOutcomes:
         """Sends one batch at a time. All have the same key, because each board remembers its own keys."""
-        key = uuid.uuid4().hex if key is None else key
+        parts = [{**body, "entries": batch} for batch in batches(body["entries"])]
+        # A node checks the size limits of one request before it applies that.
+        for part in parts[1:]:
+            self._transport.get(object, path, {**query, "dry_run": True}, json=part)
         boards: list[types.BoardOutcome] = []
-        for batch in batches(body["entries"]):
-            part = {**body, "entries": batch}
+        failure: KvsError | None = None
+        key = self._transport.key(given_key)
+        for part in parts:
             try:
-                reply = self._transport.write(
-                    types.BoardOutcomes, "POST", path, key, query, json=part, parse=_outcomes
-                )
+                reply = self._transport.write(types.BoardOutcomes, "POST", path, key, query, json=part)
+                boards += reply["boards"]
             except KvsError as error:
-                if any(it["status"] == "applied" for it in boards):
-                    error.outcome = "unknown"
-                raise
-            boards += reply["boards"]
-        return {"complete": all(it["status"] == "applied" for it in boards), "boards": boards}
+                boards += error.boards
+                failure = error
+                # Boards that refuse their entries don't stop the others.
+                if error.retryable or not error.boards:
+                    break
+        if failure is None:
+            return {"complete": True, "boards": boards}
+        failure.boards = boards
+        if any(it["status"] in ("applied", "unknown") for it in boards):
+            failure.outcome = "unknown"
+        raise failure
 
 
 def _decode_names(reply: types.Memberships) -> types.Memberships:
@@ -394,18 +400,6 @@ def _decode_names(reply: types.Memberships) -> types.Memberships:
         "boards": [{**it, "board": decode_name(it["board"])} for it in reply["boards"]],
         "denied": [decode_name(it) for it in reply["denied"]],
     }
-
-
-def _outcomes(response: httpx.Response) -> Any:
-    """Decodes the outcomes of many boards, and asks for a retry unless all are final."""
-    reply = decode(response)
-    for board in reply["boards"]:
-        if board["status"] in ("failed", "unknown"):
-            error = UnavailableError(f"board {board['board']!r}: {board.get('error')}")
-            if any(other["status"] in ("applied", "unknown") for other in reply["boards"]):
-                error.outcome = "unknown"
-            raise error
-    return reply
 
 
 def _bound(score: Score | None) -> object:

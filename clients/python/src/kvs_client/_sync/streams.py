@@ -2,8 +2,8 @@
 """The streams that a client's live views share.
 
 A stream's views are fixed by its request, so it reconnects when a view opens or closes. Each view then
-resumes at its own position. If no node can multiplex, each view gets a stream of its own until that breaks,
-as it does when the node is upgraded.
+resumes at its own position. If the views are too large for one request, each gets a stream of its own until
+that breaks.
 """
 
 import threading
@@ -22,8 +22,6 @@ from .inbox import Inbox
 
 VIEWS_MAX = 100
 """A node's limit for the views in a stream."""
-REFUSALS = (403, 405, 413)
-"""A node of 0.1.1 refuses to multiplex with 405, or 403 for a token. With 413, the views are too large."""
 RETRY_PAUSE = 0.25
 
 Connect = Callable[[str, Query, str | None, list[str] | None], Generator[Event, None]]
@@ -81,7 +79,6 @@ class Stream:
         self._starting: set[Inbox] = set()
         """The views whose first event is due within a second. An earlier reconnect could starve them."""
         self._has_changed = False
-        self._refusals = 0
         streams.all.append(self)
 
     def assign(self, inboxes: list[Inbox]) -> Worker | None:
@@ -107,7 +104,7 @@ class Stream:
                 with closing(self._connect(retry.node, inboxes)) as events:
                     for event in events:
                         retry.progressed()
-                        has_connected, self._refusals = True, 0
+                        has_connected = True
                         if not self._deliver(generation, inboxes, event):
                             break
             except Exception as error:
@@ -166,14 +163,11 @@ class Stream:
         """Handles a failed connection, under the lock. Returns the seconds to wait before the next one."""
         for inbox in inboxes:
             inbox.connected = False
-        if self.is_multiplexed and isinstance(error, KvsError) and error.status in REFUSALS:
-            retry.progressed()
-            retry.skip_node()
-            self._refusals += 1
-            if self._refusals >= len(self._streams.nodes.urls):
-                for inbox in self.inboxes:
-                    Stream(self._streams, is_multiplexed=False).assign([inbox])
-                self.assign([])
+        is_too_large = isinstance(error, KvsError) and error.status == httpx.codes.REQUEST_ENTITY_TOO_LARGE
+        if self.is_multiplexed and is_too_large:
+            for inbox in self.inboxes:
+                Stream(self._streams, is_multiplexed=False).assign([inbox])
+            self.assign([])
             return 0
         if isinstance(error, KvsError | httpx.RequestError):
             try:

@@ -1,7 +1,6 @@
 # Generated from _async/transport.py by `./check generate`. Do not edit.
 """Sends requests and follows streams, with failover."""
 
-import uuid
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 from typing import IO, Any, Protocol, TypeVar, cast
@@ -9,6 +8,7 @@ from typing import IO, Any, Protocol, TypeVar, cast
 import httpx
 
 from .._events import Event, Parser
+from .._keys import WriteKey
 from .._retry import Nodes, Retry
 from .._routing import path_key
 from .._runtime import TokenSource, Worker
@@ -17,7 +17,7 @@ from .._wire import (
     Query,
     check_page_size,
     decode,
-    key_headers,
+    key_header,
     parameters,
     response_error,
     to_json,
@@ -120,12 +120,16 @@ class Transport:
                 # `week` may be another week by the next page.
                 query["period"] = page["period"]["id"]
 
+    def key(self, given: str | None) -> WriteKey:
+        """Returns the idempotency key of a call."""
+        return WriteKey(self._nodes.clock, given)
+
     def write(
         self,
         reply: type[T],
         method: str,
         path: str,
-        key: str | None,
+        key: str | WriteKey | None,
         query: Query = NO_QUERY,
         *,
         json: object = None,
@@ -136,12 +140,12 @@ class Transport:
         name: str | None = None,
     ) -> T:
         """Writes, with the same idempotency key in each attempt. `extra_time` extends the timeout."""
-        key = uuid.uuid4().hex if key is None else key
-        headers = {**(headers or {}), **key_headers(key)}
+        key = key if isinstance(key, WriteKey) else self.key(key)
+        headers = dict(headers or {})
         if json is not None:
             content, headers["Content-Type"] = to_json(json), "application/json"
         body = content if isinstance(content, bytes) else Upload(content)
-        repeatable = method != "POST" or path == "/erase-all"
+        repeatable = method != "POST" or path.startswith(("/erase-all", "/files/"))
         retry = Retry(self._nodes, key, repeatable=repeatable, owner=self._owner(path, name))
         return cast(T, self._call(retry, method, path, query, headers, body, parse, extra_time))
 
@@ -224,8 +228,12 @@ class Transport:
         extra_time: float = 0,
     ) -> Any:
         while True:
+            if retry.key:
+                headers |= key_header(retry.key.text)
             try:
                 response = self._open(retry.node, method, path, query, headers, body, extra_time)
+                if retry.key:
+                    retry.key.is_replaceable = False
                 with closing(response):
                     response.read()
                 return parse(response)
