@@ -30,10 +30,12 @@ RUN apt-get update && apt-get install --yes --no-install-recommends ca-certifica
     && groupadd --gid 65532 nonroot && useradd --uid 65532 --gid 65532 --home-dir /kvs --create-home nonroot
 COPY --from=build /source/target/dist/kvs /usr/bin/kvs
 COPY --from=build --chown=65532:65532 /data /data
+COPY --from=build --chown=65532:65532 /data /data-archives
 USER 65532:65532
 WORKDIR /kvs
 ENV KVS_DATA_DIR=/data
-VOLUME /data
+# The second volume has the archives of backup jobs, which must outlive the data.
+VOLUME /data /data-archives
 EXPOSE 4343/tcp 4343/udp 6380 8343
 ENTRYPOINT ["/usr/bin/kvs"]
 CMD ["serve"]

@@ -41,26 +41,28 @@ services:
       KVS_NODE_NAME: kvs1
       KVS_ADVERTISE_ADDR: kvs1:4343
     ports: ["127.0.0.1:6381:6380", "127.0.0.1:8341:8343"]
-    volumes: ["kvs1:/data"]
+    volumes: ["kvs1:/data", "archives:/data-archives"]
   kvs2:
     <<: *node
     environment:
       KVS_NODE_NAME: kvs2
       KVS_ADVERTISE_ADDR: kvs2:4343
     ports: ["127.0.0.1:6382:6380", "127.0.0.1:8342:8343"]
-    volumes: ["kvs2:/data"]
+    volumes: ["kvs2:/data", "archives:/data-archives"]
   kvs3:
     <<: *node
     environment:
       KVS_NODE_NAME: kvs3
       KVS_ADVERTISE_ADDR: kvs3:4343
     ports: ["127.0.0.1:6383:6380", "127.0.0.1:8343:8343"]
-    volumes: ["kvs3:/data"]
+    volumes: ["kvs3:/data", "archives:/data-archives"]
 
 volumes:
   kvs1:
   kvs2:
   kvs3:
+  # The archives of backup jobs, which survive the replacement of a node.
+  archives:
 
 secrets:
   cluster.key:

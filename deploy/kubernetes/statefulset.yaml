@@ -149,11 +149,15 @@ spec:
               memory: 2Gi
           volumeMounts:
             - { name: data, mountPath: /data }
+            # Without archiveClaim, backup jobs are refused, because their archives would be deleted with the pod's volume.
+            - { name: job-archives, mountPath: /data/kvs-archives, readOnly: true }
             - { name: secrets, mountPath: /etc/kvs, readOnly: true }
             - { name: tmp, mountPath: /tmp }
       volumes:
         - name: secrets
           secret: { secretName: "kvs", defaultMode: 0440 }
+        - name: job-archives
+          emptyDir: {}
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:

@@ -27,7 +27,7 @@ def compose():
     """Yields each container's name, host name, arguments, environment, secrets directory and health check."""
     file = yaml.safe_load((DEPLOY / "compose.yaml").read_text())
     for name, service in file["services"].items():
-        assert service["volumes"] == [f"{name}:/data"]
+        assert service["volumes"] == [f"{name}:/data", "archives:/data-archives"]
         assert sorted(service["secrets"]) == ["cluster.key", "password"]
         probe = service["healthcheck"]["test"][2:]
         yield name, name, service["command"], service["environment"], "/run/secrets", probe

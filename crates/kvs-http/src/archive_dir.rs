@@ -29,6 +29,10 @@ pub(super) fn path(dir: &Path, name: &str) -> Result<PathBuf, ApiError> {
     )))
 }
 
+/// What to do if the directory can't be written.
+pub(super) const UNWRITABLE: &str =
+    "the node needs a writable --archive-dir that outlives its data directory";
+
 /// Returns a warning if the archive at `path` is inside a data directory. It blocks.
 pub(super) fn location_warning(path: &Path) -> Option<&'static str> {
     let path = path.canonicalize().ok()?;

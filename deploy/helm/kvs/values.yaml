@@ -76,6 +76,9 @@ users: {}
 # The secret that has each user's password under the user's name. Default: NAME-users.
 usersSecret: ""
 
+# A ReadWriteMany claim for the archives that HTTP jobs and the console save. Without it, they can't save any.
+archiveClaim: ""
+
 backup:
   # Turns scheduled backups on: s3://BUCKET/PREFIX, pipe:COMMAND, or /backups with `claim`.
   to: ""

@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 
 use super::replies::Uploaded;
 use crate::app::App;
-use crate::archive_dir::path;
+use crate::archive_dir::{UNWRITABLE, path};
 use crate::auth::Caller;
 use crate::operation::{Content, Describe, Operation};
 use crate::preconditions::{Preconditions, Validators};
@@ -66,6 +66,10 @@ fn failed(path: &std::path::Path) -> impl Fn(std::io::Error) -> ApiError + use<>
         ErrorKind::ResourceBusy => ApiError::new(
             StatusCode::CONFLICT,
             format!("the archive {name:?} is being written; nothing was done"),
+        ),
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => ApiError::new(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            format!("the archive {name:?}: {error}; {UNWRITABLE}"),
         ),
         ErrorKind::StorageFull => ApiError::new(
             StatusCode::INSUFFICIENT_STORAGE,

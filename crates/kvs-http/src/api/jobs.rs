@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 
 use super::archives;
 use crate::app::App;
-use crate::archive_dir::{location_warning, path};
+use crate::archive_dir::{UNWRITABLE, location_warning, path};
 use crate::jobs::{Job, JobKind, load};
 use crate::request::{JsonBody, Path as InPath, Store};
 use crate::response::{Accepted, ApiError, ApiResult, Json};
@@ -124,7 +124,7 @@ async fn start(
                 (JobKind::Save, Some(path)) => {
                     let dir = path.parent().map(Path::to_owned).unwrap_or_default();
                     let made = blocking(move || private::create_dir_all(&dir)).await;
-                    made.map_err(|error| format!("cannot create the archive directory: {error}"))?;
+                    made.map_err(|error| format!("{UNWRITABLE} ({error})"))?;
                     let progress = |progress| report.progress(progress);
                     let saved = match online {
                         true => kvs.save_online(path.clone(), progress).await.map(drop),

@@ -1,7 +1,7 @@
 //! The settings of `kvs serve`: their flags, defaults and validation, and the node and server that they describe.
 
 use std::net::{SocketAddr, ToSocketAddrs as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
@@ -191,8 +191,8 @@ pub(super) struct Settings {
     #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[arg(action = ArgAction::Set, default_value = "false")]
     pub(super) trusted_network: bool,
-    /// Directory for backups that are saved and loaded over HTTP, and for a scheduled backup until it is stored [default:
-    /// archives in the data directory]
+    /// Directory for backups that are saved and loaded over HTTP [default: beside the data directory, such as
+    /// data-archives]. If set, it also holds a scheduled backup until that is stored
     #[arg(long, env = "KVS_ARCHIVE_DIR", hide_env_values = true, value_name = "DIR")]
     #[arg(value_parser = paths::parser())]
     pub(super) archive_dir: Option<PathBuf>,
@@ -312,10 +312,12 @@ impl Settings {
         let is_in_memory = store.backend == Some(kvs::Backend::Memory);
         self.durability =
             store.durability.or(is_in_memory.then_some(Durability::Os)).unwrap_or_default();
-        let archive_dir = self.archive_dir.get_or_insert_with(|| store.dir().join("archives"));
-        self.backup = self.backup_flags.schedule(archive_dir)?;
+        // Temporary files may vanish with the data directory, but saved archives must outlive it.
+        let staging_dir = self.archive_dir.clone().unwrap_or_else(|| store.dir().join("archives"));
+        self.archive_dir.get_or_insert_with(|| beside(store.dir(), "-archives"));
+        self.backup = self.backup_flags.schedule(&staging_dir)?;
         self.backup_continuous = self.backup.as_ref().is_some_and(|it| it.is_continuous);
-        self.standby = self.backup_flags.standby(archive_dir)?;
+        self.standby = self.backup_flags.standby(&staging_dir)?;
         self.join = self.join.iter().map(|member| member.trim().to_owned()).collect();
         let alternate = self.cluster_key_file.as_deref().map(cluster_keys::alternate_path);
         self.alt_cluster_key_file = self.alt_cluster_key_file.or(alternate);
@@ -546,6 +548,16 @@ fn summarize<S: Serializer>(schedule: &Option<BackupSchedule>, to: S) -> Result<
 
 fn summarize_standby<S: Serializer>(of: &Option<StandbyOptions>, to: S) -> Result<S::Ok, S::Error> {
     of.as_ref().map(StandbyOptions::summary).serialize(to)
+}
+
+/// Returns the sibling of `dir` whose name has `suffix` appended.
+fn beside(dir: &Path, suffix: &str) -> PathBuf {
+    // A path such as `.` has no name until it is resolved.
+    let resolved = dir.file_name().is_none().then(|| dir.canonicalize().ok()).flatten();
+    let dir = resolved.as_deref().unwrap_or(dir);
+    let mut name = dir.file_name().unwrap_or_default().to_owned();
+    name.push(suffix);
+    dir.with_file_name(name)
 }
 
 fn check_range(flag: &str, found: u32, min: u32, max: u32) -> Result<(), String> {

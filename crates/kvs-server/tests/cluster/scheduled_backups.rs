@@ -274,6 +274,22 @@ fn a_backup_without_snapshots_blocks_writes_instead_of_tearing_them() {
 }
 
 #[test]
+fn the_archive_of_a_job_outlives_the_data_directory() {
+    let mut node = Node::started(&["--buckets", "8"]);
+    run(&node, &["put", "greeting", "hello"]);
+    for job in ["save", "load"] {
+        node.request("POST /v1/jobs", "", &format!(r#"{{"job":"{job}","archive":"a.zip"}}"#));
+        node.wait_for_http("/v1/jobs/1", r#""state":"done""#);
+        assert_eq!(run(&node, &["get", "greeting"]), "hello\n");
+        node.terminate();
+        if job == "save" {
+            node.wipe();
+            node.start();
+        }
+    }
+}
+
+#[test]
 fn a_directory_keeps_the_newest_backups_and_other_files() {
     let directory = TempDir::new().unwrap();
     let to = directory.path().join("backups").to_str().unwrap().to_owned();

@@ -159,6 +159,8 @@ spec:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /data }
+            # Without archiveClaim, backup jobs are refused, because their archives would be deleted with the pod's volume.
+            - { name: job-archives, mountPath: /data/kvs-archives, readOnly: {{ not .Values.archiveClaim }} }
             - { name: secrets, mountPath: /etc/kvs, readOnly: true }
             - { name: tmp, mountPath: /tmp }
             {{- range $peers, $tls := .Values.tls }}
@@ -175,6 +177,12 @@ spec:
       volumes:
         - name: secrets
           secret: { secretName: {{ include "kvs.secret" . }}, defaultMode: 0440 }
+        - name: job-archives
+          {{- if .Values.archiveClaim }}
+          persistentVolumeClaim: { claimName: {{ quote .Values.archiveClaim }} }
+          {{- else }}
+          emptyDir: {}
+          {{- end }}
         - name: tmp
           emptyDir: {}
         {{- range $peers, $tls := .Values.tls }}
