@@ -3,8 +3,8 @@
 import { stringifyJson } from "./encoding.js";
 import { invalid, type KvsError, messageOf } from "./error.js";
 import { routes } from "./generated.js";
+import type { WriteKey } from "./idempotency.js";
 import type { Optional, PageOptions, Schemas, WriteOptions } from "./types.js";
-import type { WriteKey } from "./write-key.js";
 
 export type OperationId = keyof typeof routes;
 export type Query<Id extends OperationId> = Optional<Schemas["Operations"][Id]["query"]>;

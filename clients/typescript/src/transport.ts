@@ -4,6 +4,7 @@ import { Attempt, Redirect, Refusal } from "./attempt.js";
 import { Credentials } from "./credentials.js";
 import { classOf, invalid, KvsError } from "./error.js";
 import { routes } from "./generated.js";
+import { type Clock, WriteKey } from "./idempotency.js";
 import {
   type Arguments,
   buildRequest,
@@ -15,7 +16,6 @@ import {
 } from "./request.js";
 import { Routing } from "./routing.js";
 import type { KvsOptions } from "./types.js";
-import { type Clock, WriteKey } from "./write-key.js";
 
 const TIMEOUT_MS = 30_000;
 const ATTEMPT_TIMEOUT_MS = 5_000;
