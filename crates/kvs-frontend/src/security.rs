@@ -23,7 +23,7 @@ pub struct Security {
     pub tls: Tls,
     #[doc(hidden)]
     pub token_keys: TokenKeys,
-    #[doc(hidden)]
+    /// Whether [`trusted_network`](Self::trusted_network) is set.
     pub is_network_trusted: bool,
 }
 

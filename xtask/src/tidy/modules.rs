@@ -242,6 +242,7 @@ pub(super) const COMMANDS: &[Layer] = &[
             "executor",
             "bulk",
             "keyspace",
+            "handles",
         ],
     ),
 ];

@@ -521,6 +521,10 @@ impl Entities for NodeEntities {
         self.store.changes()
     }
 
+    fn env(&self) -> Option<&Env> {
+        Some(&self.env)
+    }
+
     fn ledgers(&self) -> Vec<Arc<[u8]>> {
         self.store.change_logs().logs()
     }

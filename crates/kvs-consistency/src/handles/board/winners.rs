@@ -39,8 +39,7 @@ where
 {
     /// Removes the erased winners from the feeds of closings among `names`, and from those of the boards among them. The other
     /// winners keep their ranks. Returns the feeds of boards with winners that `may_write` has refused.
-    #[doc(hidden)]
-    pub async fn erase_winners(
+    pub(super) async fn erase_winners(
         &self,
         names: BoxStream<'_, EntityName>,
         is_erased: IsErased<'_>,
