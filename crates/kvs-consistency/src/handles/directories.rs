@@ -17,8 +17,23 @@ impl Executor {
         Files::over(self.directories(), chunks, name, env)
     }
 
-    /// Returns what runs the commands of directories.
-    #[doc(hidden)]
+    /// Returns what runs the commands of directories. With that of a transaction, a write to a file commits together with the
+    /// transaction's other commands.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{CallOptions, RowKind, Store, entity::LocalEntities, env::Env, file::FileError};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = Store::memory();
+    /// # let kvs = Executor::local(Arc::new(LocalEntities::new(Arc::new(store.rows(RowKind::Entity)))), Env::system());
+    /// let files = kvs.files("saves", Arc::new(store.rows(RowKind::Chunk)), Env::system());
+    /// let step = kvs.transaction(["saves"], &CallOptions::default()).await?;
+    /// files.clone().committing_through(step.directories()).create("ann").await?;
+    /// step.commit().await?;
+    /// assert_eq!(files.size("ann").await?, 0);
+    /// # Ok::<(), FileError>(()) }).unwrap();
+    /// ```
     pub fn directories(&self) -> Arc<dyn Directories> {
         Arc::new(EntityDirectories(self.router()))
     }

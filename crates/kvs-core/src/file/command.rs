@@ -162,7 +162,7 @@ macro_rules! answers {
 
 impl DirectoryAnswer {
     /// For the reply to a write, returns the file's new size, which is 0 after a delete. Returns `None` if no file has changed.
-    #[doc(hidden)]
+    /// It serves the [`Directories`](super::Directories) that are passed to [`Files::committing_through`].
     pub fn changed_size(&self) -> Option<u64> {
         match self.0 {
             Found::Span(_, size) => Some(size),

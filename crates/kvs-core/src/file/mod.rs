@@ -204,8 +204,9 @@ impl Files {
         Self { grace, ..self }
     }
 
-    /// Sends the one command of each write that changes a file to `commits`, which can run it in a transaction.
-    #[doc(hidden)]
+    /// Sends the one command of each write that changes a file to `commits`, which can run it in a transaction. The
+    /// other steps of an upload don't go there, so `commits` must not lock the directory before it gets that command.
+    /// `Executor::directories` in `kvs-consistency` has an example.
     #[must_use]
     pub fn committing_through(self, commits: Arc<dyn Directories>) -> Self {
         Self { directory: Access { commits: Some(commits), ..self.directory }, ..self }

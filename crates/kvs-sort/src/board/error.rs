@@ -130,13 +130,20 @@ pub struct BoardUpdate {
 }
 
 impl BoardUpdate {
-    #[doc(hidden)]
+    /// Pairs a board's name with its result. See [`all_applied`](Self::all_applied) for an example.
     pub fn new(board: Vec<u8>, result: Result<Updated, BoardError>) -> Self {
         Self { board, result }
     }
 
-    /// Returns the result of the call that has updated `boards`.
-    #[doc(hidden)]
+    /// Returns `boards` if all have applied their entries, and otherwise [`BoardError::Incomplete`].
+    ///
+    /// ```
+    /// use kvs_sort::board::{BoardError, BoardRefusal, BoardUpdate};
+    ///
+    /// let refused = BoardError::Refused { name: "cup".to_owned(), reason: BoardRefusal::NotDeclared };
+    /// let result = BoardUpdate::all_applied(vec![BoardUpdate::new(b"cup".to_vec(), Err(refused))]);
+    /// assert!(matches!(result, Err(BoardError::Incomplete { .. })));
+    /// ```
     pub fn all_applied(boards: Vec<Self>) -> Result<Vec<Self>, BoardError> {
         match boards.iter().all(|it| it.result.is_ok()) {
             true => Ok(boards),

@@ -54,6 +54,9 @@ impl Executor {
 /// let Err(BoardError::Incomplete { boards: each }) = boards.submit_many(Mode::Add, None, goal).await else { panic!() };
 /// assert!(each[0].result.is_ok() && each[1].result.is_err());
 ///
+/// let goal = [("league/1", ("m".repeat(1_000), 4))];
+/// assert!(kvs.boards::<String, i64>().dry_run().submit_many(Mode::Add, None, goal).await.is_err());
+///
 /// assert_eq!(boards.memberships("league/", "ann").await?.boards.len(), 2);
 /// assert_eq!(boards.erase_all("league/", "ann").await?.boards[0].periods, [Period::ALL_TIME]);
 /// # Ok::<(), BoardError>(()) }).unwrap();
@@ -77,8 +80,8 @@ where
         Self { options, ..self }
     }
 
-    /// Returns a handle whose submits and corrections only check their size limits, and return no results.
-    #[doc(hidden)]
+    /// Returns a handle whose submits and corrections only check their size limits, and return no results. Use it before a
+    /// call that needs several parts. [`Boards`] has an example.
     #[must_use]
     pub fn dry_run(self) -> Self {
         Self { is_dry_run: true, ..self }
