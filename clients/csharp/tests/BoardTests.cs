@@ -74,6 +74,8 @@ internal static class BoardTests
         That((await board.InfoAsync()).Rules is { Keep: 3, Limit: 5 });
         await board.AlterAsync(new() { RemoveLimit = true });
         That((await board.InfoAsync()).Rules is { Keep: 3, Limit: null });
+        await board.AlterAsync(new() { KeepAll = true });
+        That((await board.InfoAsync()).Rules.Keep is null);
     }
 
     public static async Task ARankingIsReplaced()

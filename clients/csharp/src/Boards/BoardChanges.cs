@@ -6,6 +6,10 @@ namespace Kvs.Client;
 // A null property leaves its rule unchanged, so removing a rule needs a property of its own.
 public sealed partial record BoardChanges
 {
+    /// <summary>Keeps all closed periods, unless <see cref="Keep"/> sets a number.</summary>
+    [JsonIgnore]
+    public bool KeepAll { get; init; }
+
     /// <summary>Removes the board's limit, unless <see cref="Limit"/> sets a new one.</summary>
     [JsonIgnore]
     public bool RemoveLimit { get; init; }
@@ -17,6 +21,10 @@ public sealed partial record BoardChanges
     internal JsonObject ToJson()
     {
         var json = JsonObject.Create(WireJson.ToElement(this))!;
+        if (KeepAll)
+        {
+            json.TryAdd("keep", null);
+        }
         if (RemoveLimit)
         {
             json.TryAdd("limit", null);
