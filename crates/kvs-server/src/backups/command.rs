@@ -10,7 +10,7 @@ use kvs_transfer::location::local::detached;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 use tokio::time::{sleep, timeout};
 
-/// Runs its first argument so that any failed step fails it, even inside a pipeline. An older `sh` has no `pipefail`.
+/// Runs its first argument so that any unchecked failure fails it, even inside a pipeline. An older `sh` has no `pipefail`.
 const STRICT_SHELL: &str = r#"
     if (set -o pipefail) 2> /dev/null; then shell=sh; else shell=bash; fi
     exec "$shell" -e -o pipefail -c "$1"
@@ -26,7 +26,7 @@ const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 /// command and its children.
 ///
 /// # Errors
-/// Fails unless the command reads the whole archive, and all its steps exit with code 0.
+/// Fails unless the command reads the whole archive, and succeeds under [`STRICT_SHELL`].
 pub(super) async fn send(archive: Payload, command: &str, name: &str) -> io::Result<()> {
     let ((mut unread, mut stdin), (errors, stderr)) = (io::pipe()?, io::pipe()?);
     let child = Command::new("sh")

@@ -28,7 +28,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(7 * 86_400);
 pub enum Pace {
     /// As fast as possible.
     Full,
-    /// Slowly enough that clients don't notice.
+    /// Slowly enough that clients don't notice. A download or a decryption that comes first isn't slowed down.
     Scrub,
 }
 

@@ -1,7 +1,8 @@
-//! Reads the chain's objects back: each new segment within seconds, and all of them in repeated passes.
+//! Reads the chain's objects back: each new segment once, and all of them in repeated passes. New segments wait while a
+//! pass reads a base.
 //!
 //! A pass goes from the newest object to the oldest, because the latest time is the one that most restores need. The progress is
-//! part of the status, so another node continues it. The scrub only notes damage, and the audit acts on it.
+//! part of the status, so another node continues it, unless all have restarted. The scrub only notes damage, and the audit acts on it.
 
 use std::convert::Infallible;
 use std::time::Duration;
