@@ -268,8 +268,12 @@ fn a_backup_without_snapshots_blocks_writes_instead_of_tearing_them() {
     let directory = TempDir::new().unwrap();
     let to = directory.path().to_str().unwrap();
     let node = Node::started(&[&schedule(to)[..], &["--backend", "fs"]].concat());
-    until_true("no write is blocked", || node.redis("INCR goals").contains("backs it up"));
+    // Blocking writes and resuming them each change the layout, which nothing else does on this node.
+    let version = || node.wait_for_ring("no status", |_| true)["layout_version"].as_u64().unwrap();
     next_backup(&node);
+    let before = version();
+    next_backup(&node);
+    assert!(version() >= before + 2, "the backup didn't block writes");
     node.client().retry::<u64>(cmd("INCR").arg("goals"));
 }
 
