@@ -393,7 +393,6 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
         Rule::LostHeads => Some(7),
         Rule::LogReserve => Some(29),
         Rule::AbandonedPops => Some(1659),
-        Rule::LostWatches => Some(3),
         _ => None,
     }
 }
