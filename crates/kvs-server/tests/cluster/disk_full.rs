@@ -117,8 +117,8 @@ fn reads_and_removals_work_when_all_disks_are_full() {
 
     let search = |connection: &mut redis::Connection| {
         if cfg!(feature = "search") {
-            let search = command("FT.SEARCH index * LIMIT 0 0");
-            retry("the index can't be searched", || search.query::<[u64; 1]>(connection));
+            let search = command("SEARCH.QUERY index * LIMIT 1");
+            retry("the index can't be searched", || search.query::<Value>(connection));
         }
     };
     search(&mut database(addrs[2]));
@@ -178,6 +178,11 @@ fn reads_and_removals_work_when_all_disks_are_full() {
         assert_eq!((replies.1, replies.2, replies.3), (None, 1, 0));
     }
     search(&mut connection);
+    if cfg!(feature = "search") {
+        // The deletion can't be indexed, and this search never lags.
+        let refusal = command("FT.SEARCH index *").exec(&mut connection).unwrap_err().to_string();
+        assert!(refusal.contains("free up disk space"), "{refusal}");
+    }
     let mut mixed = redis::pipe();
     assert!(mixed.atomic().del("f").set("f", "new").exec(&mut connection).is_err());
     assert_eq!(command("LLEN jobs").query::<u64>(&mut connection).unwrap(), 10);
