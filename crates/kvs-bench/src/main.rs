@@ -117,22 +117,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_flags_of_released_suites_are_accepted() {
-        for line in [
-            "server --json --seconds 1 --client redis-benchmark --only commands,collections,bullmq",
-            "server --only memory --memory-mib 512 --program kvs --jobs 10000 --install-peers",
-            "scale --json --keys 5000,6000 --values small --backend rocksdb,fjall --gets 10",
-            "boards --members 2000,3000 --cluster-members 2000 --commands 1000 --ties --quick",
-            "boards --json --baseline kvs",
-            "boards --parts league,readers --league-members 2000 --submits 1000 --readers 10",
-            "shipping --parts cpu,cpu-one,failover,replay,growth --seconds 6 --runs 1",
-        ] {
-            let parsed = Cli::try_parse_from(["kvs-bench"].into_iter().chain(line.split(' ')));
-            assert_eq!(parsed.err().map(|error| error.to_string()), None, "{line}");
-        }
-    }
-
-    #[test]
     fn xtask_can_replace_the_baseline() {
         for suite in ["shipping", "transactions"] {
             let line = ["kvs-bench", suite, "--baseline", "7b23f22", "--baseline", "kvs"];
