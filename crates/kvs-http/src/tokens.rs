@@ -180,7 +180,7 @@ pub(super) async fn require_membership(
     view: &BoardView,
 ) -> Result<(), ApiError> {
     let Some(member) = grant.required_member(board.as_bytes(), view) else { return Ok(()) };
-    if Walk::new(kvs.entities(), board.as_bytes(), member).is_member().await? {
+    if Walk::new(kvs.entities(), board.as_bytes(), member).finds_member().await? {
         return Ok(());
     }
     let problem = format!(

@@ -200,7 +200,7 @@ impl<'a> Walk<'a> {
 
     /// Returns whether the member is in the one board whose whole name is the prefix.
     #[boxed]
-    pub async fn is_member(self) -> Result<bool, BoardError> {
+    pub async fn finds_member(self) -> Result<bool, BoardError> {
         Ok(!self.in_typed(self.prefix.to_vec(), false).await?.is_empty())
     }
 
@@ -209,7 +209,8 @@ impl<'a> Walk<'a> {
     pub async fn erase_all(self) -> Result<Memberships, BoardError> {
         let may_write = |name: &[u8]| self.may_write(name);
         let mut denied = Vec::new();
-        if self.is_restricted() {
+        #[cfg(feature = "server")]
+        if self.user.is_some() {
             let found = self.run(false, |name| !may_write(name)).await?;
             denied.extend(found.into_iter().map(|it| it.board));
         }
@@ -228,14 +229,6 @@ impl<'a> Walk<'a> {
             return access::erasures::allowed_part(user, &erasure);
         }
         vec![erasure]
-    }
-
-    fn is_restricted(&self) -> bool {
-        #[cfg(feature = "server")]
-        if self.user.is_some() {
-            return true;
-        }
-        false
     }
 
     #[cfg_attr(not(feature = "server"), expect(unused_variables, reason = "there are no users"))]
