@@ -177,7 +177,7 @@ async fn feeds_keep_numbers_times_keys_and_revisions() {
     for value in ["goal", "no goal"] {
         feed.put("12", &value.to_owned()).await.unwrap();
     }
-    kvs.feed("f").add(&Raw(vec![0xFF, 0])).await.unwrap();
+    let untagged = kvs.feed("f").add(&Raw(vec![0xFF, 0])).await.unwrap();
     let last = feed.add(&"last".to_owned()).await.unwrap();
     for eid in [Eid(3), last] {
         feed.remove_item(eid).await.unwrap();
@@ -198,9 +198,12 @@ async fn feeds_keep_numbers_times_keys_and_revisions() {
         refused.starts_with("file: line 2: the feed has already used the number 1;"),
         "{refused}"
     );
-    read(&kvs, "g", &text, ImportOptions { append: true, ..ImportOptions::default() })
-        .await
-        .unwrap();
+    let append = ImportOptions { append: true, ..ImportOptions::default() };
+    let refused = read(&kvs, "g", &text, append.clone()).await.unwrap_err().to_string();
+    assert!(refused.ends_with("can't be appended; nothing was changed"), "{refused}");
+    feed.remove_item(untagged).await.unwrap();
+    let text = write(&kvs, &all("f"), Format::Csv).await;
+    read(&kvs, "g", &text, append).await.unwrap();
     assert_eq!(entries(&kvs, "g").await.len(), entries(&kvs, "f").await.len() + 1);
 }
 

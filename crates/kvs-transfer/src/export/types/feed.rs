@@ -8,7 +8,7 @@ use std::ops::Range;
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt};
 use kvs::entities::Executor;
-use kvs::{Added, DateOrder, Eid, Feed, FeedItem, FeedRange, Kvs, Raw, Retention};
+use kvs::{Added, DateOrder, Eid, Encoded, Feed, FeedItem, FeedRange, Kvs, Raw, Retention};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::time::Time;
 use serde::Deserialize;
@@ -295,6 +295,10 @@ impl Importer for Append {
             Some(name) => self.values.value(&mut row, name)?,
             None => self.values.value(&mut Row::default().with("record", row), "record")?,
         };
+        // The transaction that stores a receipt would refuse such bytes halfway through the file, as a server does.
+        if !self.is_repeatable() && !Encoded::is_tagged(&value.0) {
+            return Err("the bytes are not an encoded value, so they can't be appended".to_owned());
+        }
         Ok(NewEntry { key, time_ms, value })
     }
 
