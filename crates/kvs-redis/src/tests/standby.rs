@@ -181,7 +181,8 @@ async fn searches_logins_waiters_and_flushes_follow_the_primary() {
     let server = entity_server(kvs.clone());
     let _users = server.users.follow(&kvs).await;
     let (port, mut raw) = start_connected(server).await;
-    eventually(async || standby.status().unwrap().time_ms.is_some()).await;
+    // The status can have the base's time just before the keys open.
+    eventually(async || raw.run("EXISTS news").await == ":0\r\n").await;
     let mut waiter = Raw::connect(&port).await;
     waiter.send("XREAD BLOCK 0 STREAMS news 0\r\n").await;
     let searches = "FT.SEARCH hashes arsenal NOCONTENT; SEARCH.QUERY table arsenal FRESH";
