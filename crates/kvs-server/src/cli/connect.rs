@@ -44,6 +44,7 @@ impl ConnectArgs {
     }
 
     /// Returns the same flags for a client that doesn't log in.
+    #[cfg(feature = "server")]
     pub(crate) fn without_login(&self) -> Self {
         Self { user: None, password_file: None, ..self.clone() }
     }
