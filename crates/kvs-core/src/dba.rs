@@ -28,6 +28,7 @@ use crate::notify::Changes;
 use crate::options::CallOptions;
 use crate::page::{Page, Row};
 use crate::page_stream;
+use crate::pins::Pins;
 use crate::prefetch::Prefetch;
 use crate::rank::Ranks;
 use crate::scan::Scan;
@@ -151,6 +152,12 @@ pub trait Dba: Send + Sync + 'static {
     /// Returns which entities are cold, if the rows are in a local store. See [`Prefetch`] for an example.
     fn prefetch(&self) -> Option<&Prefetch> {
         self.wrapped()?.prefetch()
+    }
+
+    /// Returns the snapshots that readers have pinned, if the rows are in a local store. Data types use them through
+    /// [`Rows::snapshot`](crate::entity::Rows::snapshot), which has an example.
+    fn pins(&self) -> Option<&Arc<Pins>> {
+        self.wrapped()?.pins()
     }
 
     /// Returns the current Unix time in milliseconds if this store returns entity rows without checking their TTL, as a

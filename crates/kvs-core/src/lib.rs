@@ -74,6 +74,7 @@ mod options;
 mod page;
 mod page_stream;
 mod pending_commits;
+mod pins;
 mod prefetch;
 mod rank;
 mod records;

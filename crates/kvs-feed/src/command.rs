@@ -387,7 +387,10 @@ fn newest(state: &State) -> Output {
 
 fn open(context: Context<'_>) -> Feed<Raw> {
     let Context { rows, name, options, env, .. } = context;
-    Feed::new(rows, name).with(options.clone()).with_env(env.clone())
+    let mut feed = Feed::new(rows, name).with(options.clone()).with_env(env.clone());
+    // Some queries run without the lock, also while their caller's transaction holds it.
+    feed.rows = feed.rows.unpinned();
+    feed
 }
 
 async fn page(feed: &Feed<Raw>, from: Option<Eid>, limit: usize) -> Result<FeedPage> {

@@ -111,8 +111,7 @@ impl<T: Value> Feed<T> {
     /// Streams the entries newest first, starting at the id `from` if one is given.
     ///
     /// If `from` was removed, the stream starts at the next older entry. It is lazy and buffers one page of at most
-    /// 1,024 entries or 4 MiB. It omits entries that are added while it runs, and may include entries that are removed
-    /// while it runs.
+    /// 1,024 entries or 4 MiB. It reads one [snapshot](Rows::snapshot), which it takes when it is first polled.
     pub fn all(&self, from: Option<Eid>) -> BoxStream<'static, Entry<T>> {
         self.list(move |live| {
             let through = from.map_or(live.through, |from| from.0.min(live.through));
@@ -137,18 +136,19 @@ impl<T: Value> Feed<T> {
         first: impl Fn(Span) -> Scan + Copy + Send + 'static,
     ) -> BoxStream<'static, Entry<T>> {
         let this = self.clone();
-        stream::lazy_pages(None, move |scan: Option<Scan>| {
-            let this = this.clone();
+        stream::lazy_pages((this, None), move |(mut this, scan): (Self, Option<Scan>)| {
             Box::pin(async move {
                 let scan = match scan {
                     Some(scan) => scan,
                     None => {
+                        this.rows = this.rows.snapshot().await?;
                         let live = this.view().await?.span();
                         first(live).short()
                     }
                 };
                 let mut page = this.rows.scan(&scan).await?;
-                let next = page.resume.take().map(|token| Some(scan.longer().resume(token)));
+                let next =
+                    page.resume.take().map(|token| (this, Some(scan.longer().resume(token))));
                 Ok((page.read(entry::read).filter_map(Result::transpose), next))
             })
         })

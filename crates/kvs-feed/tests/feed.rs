@@ -217,3 +217,15 @@ async fn of_many_entries_all_are_added_or_none() {
     }
     assert_eq!(feed.add_all(&[some.clone(), some]).await.unwrap(), [Eid(1), Eid(2)]);
 }
+
+#[tokio::test]
+async fn a_stream_reads_one_snapshot() {
+    let feed = feed::<u32>();
+    feed.add_all(&Vec::from_iter(0..100)).await.unwrap();
+    let (expected, mut begun) = (all(&feed, None).await, feed.all(None));
+    begun.try_next().await.unwrap();
+    feed.remove(Eid(50)).await.unwrap();
+    feed.clear().await.unwrap();
+    feed.cleanup().await.unwrap();
+    assert_eq!(begun.try_collect::<Vec<_>>().await.unwrap(), expected[1..]);
+}

@@ -342,6 +342,11 @@ pub(super) const CORE: &[Layer] = &[
         "events of all keys, for notifications and client-side caches",
         &["codec", "memory"],
     ),
+    module(
+        "pins",
+        "copy-on-write snapshots of single entities",
+        &["memory", "error", "scan", "env"],
+    ),
     module("prefetch", "which entities have been waiting for the disk", &[]),
     module("notify", "change notifications for watchers", &["shards", "key_events"]),
     module("rank", "the trait for rank queries", &["error", "scan", "options"]),
@@ -360,6 +365,7 @@ pub(super) const CORE: &[Layer] = &[
             "options",
             "lock",
             "notify",
+            "pins",
             "prefetch",
             "rank",
         ],
@@ -382,8 +388,8 @@ pub(super) const CORE: &[Layer] = &[
         "the contract, implemented over an engine",
         &[
             "binary", "shards", "batch", "limits", "memory", "error", "key", "scan", "page",
-            "heads", "env", "codec", "options", "lock", "prefetch", "dba", "stream", "format",
-            "data_dir", "engine",
+            "heads", "env", "codec", "options", "lock", "pins", "prefetch", "dba", "stream",
+            "format", "data_dir", "engine",
         ],
     ),
     module(
@@ -410,6 +416,7 @@ pub(super) const CORE: &[Layer] = &[
             "options",
             "lock",
             "notify",
+            "pins",
             "prefetch",
             "key_events",
             "rank",
@@ -421,7 +428,10 @@ pub(super) const CORE: &[Layer] = &[
     module(
         "testing",
         "test doubles for other crates",
-        &["batch", "limits", "error", "key", "scan", "page", "env", "options", "lock", "dba"],
+        &[
+            "batch", "limits", "error", "key", "scan", "page", "env", "options", "lock", "pins",
+            "dba",
+        ],
     ),
     module(
         "file",

@@ -6,7 +6,7 @@ use std::task::Poll;
 
 use async_trait::async_trait;
 
-use super::pins::{PinnedRows, Pins};
+use super::pinned_rows::{PinnedRows, save, save_row};
 use super::ranks::{CountedRows, Counts, CountsUpdate};
 use super::{Changes, HeaderCache, header};
 use crate::batch::Batch;
@@ -21,6 +21,7 @@ use crate::key_events::Topic;
 use crate::lock::{Held, Locks};
 use crate::options::CallOptions;
 use crate::page::Page;
+use crate::pins::Pins;
 use crate::prefetch::Prefetch;
 use crate::rank::Ranks;
 use crate::scan::Scan;
@@ -63,7 +64,7 @@ impl CachedRows {
 
     /// Returns the rows as they were at the pin `id`.
     pub(super) fn pinned(&self, id: u64) -> PinnedRows {
-        PinnedRows { rows: self.rows.clone(), pins: self.pins.clone(), id }
+        PinnedRows { rows: self.rows.clone(), pins: self.pins.clone(), id, _retained: None }
     }
 
     /// Returns the cached header of `name`, unless it has expired.
@@ -74,7 +75,7 @@ impl CachedRows {
     /// Writes to the entity `name`, whose lock the caller holds.
     pub(super) async fn write(&self, name: &Arc<[u8]>, writes: Batch) -> Result<()> {
         let header = header_in(&writes).map(|header| header.map(<[u8]>::to_vec));
-        self.pins.save(&*self.rows, name, &writes).await;
+        save(&self.pins, &*self.rows, name, &writes).await;
         let counting = self.counts.prepare(&*self.rows, name, &writes).await;
         let options = CallOptions::default();
         let mut writing = self.rows.write_with(name, writes, &options);
@@ -118,7 +119,7 @@ impl CachedRows {
     pub(super) async fn write_all(&self, writes: Vec<(Arc<[u8]>, Batch)>) -> Result<()> {
         let mut countings = Vec::new();
         for (name, batch) in &writes {
-            self.pins.save(&*self.rows, name, batch).await;
+            save(&self.pins, &*self.rows, name, batch).await;
             countings.extend(self.counts.prepare(&*self.rows, name, batch).await);
             self.headers.forget(name);
         }
@@ -185,21 +186,21 @@ impl Dba for CachedRows {
     }
 
     async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
-        self.pins.save_row(&*self.rows, key.partition(), key.clustering()).await;
+        save_row(&self.pins, &*self.rows, key.partition(), key.clustering()).await;
         let put = self.rows.put_with(key, value, options).await;
         self.forget_one(key.partition());
         put
     }
 
     async fn delete_with(&self, key: &Key, options: &CallOptions) -> Result<()> {
-        self.pins.save_row(&*self.rows, key.partition(), key.clustering()).await;
+        save_row(&self.pins, &*self.rows, key.partition(), key.clustering()).await;
         let deleted = self.rows.delete_with(key, options).await;
         self.forget_one(key.partition());
         deleted
     }
 
     async fn write_with(&self, name: &[u8], batch: Batch, options: &CallOptions) -> Result<()> {
-        self.pins.save(&*self.rows, name, &batch).await;
+        save(&self.pins, &*self.rows, name, &batch).await;
         let written = self.rows.write_with(name, batch, options).await;
         self.forget_one(name);
         written
@@ -215,6 +216,10 @@ impl Dba for CachedRows {
 
     fn locks(&self) -> Option<&Arc<Locks>> {
         Some(&self.locks)
+    }
+
+    fn pins(&self) -> Option<&Arc<Pins>> {
+        Some(&self.pins)
     }
 
     fn prefetch(&self) -> Option<&Prefetch> {

@@ -11,6 +11,7 @@ use futures_util::future::{BoxFuture, FutureExt, OptionFuture};
 use futures_util::stream::{self, StreamExt};
 use tokio::task::coop::consume_budget;
 
+use super::pinned_rows::{self, PinnedRows};
 use super::{Scope, header};
 use crate::batch::{Batch, Op};
 use crate::codec::Value;
@@ -58,6 +59,7 @@ pub struct Rows {
     options: CallOptions,
     /// `None` stands for the operating system's source.
     random: Option<Arc<dyn Random>>,
+    may_pin: bool,
 }
 
 impl Rows {
@@ -65,7 +67,7 @@ impl Rows {
     pub fn new(dba: Arc<dyn Dba>, name: &[u8]) -> Self {
         let shared = dba.only_partition().filter(|only| ***only == *name);
         let name = shared.map_or_else(|| name.into(), Arc::clone);
-        Self { dba, name, options: CallOptions::default(), random: None }
+        Self { dba, name, options: CallOptions::default(), random: None, may_pin: true }
     }
 
     /// Sets the options of all calls.
@@ -110,6 +112,47 @@ impl Rows {
     /// Locks the entity for a read-modify-write. Returns no guard inside a command, which holds the lock already.
     pub async fn lock(&self) -> Result<Option<Held>> {
         super::lock(&*self.dba, &self.name, &self.options).await
+    }
+
+    /// Returns a read-only snapshot of the rows, for a reader that makes many calls while writes continue. Don't hold the
+    /// [lock](Self::lock). Inside a command or another snapshot, it returns the same rows.
+    ///
+    /// Later writes keep the rows that they replace in memory, until the snapshot is dropped. If those exceed their memory limit,
+    /// or a restore runs, the snapshot's reads fail.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{Batch, RowKind, Store, entity::Rows};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"cup");
+    /// let snapshot = rows.snapshot().await?;
+    /// rows.write(Batch::new().put("final", "2:1")).await?;
+    /// assert_eq!(snapshot.row(b"final").await?, None);
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    pub async fn snapshot(&self) -> Result<Self> {
+        let Some(pins) = self.dba.pins().filter(|_| self.may_pin) else { return Ok(self.clone()) };
+        let _guard = self.lock().await?;
+        let id = pins.pin(self.name.clone(), self.header().await?);
+        let (rows, retained) = (self.dba.clone(), pins.retain(id));
+        let pinned = PinnedRows { rows, pins: pins.clone(), id, _retained: Some(retained) };
+        Ok(Self { dba: Arc::new(pinned), ..self.clone() })
+    }
+
+    /// Makes [`snapshot`](Self::snapshot) return the current rows, for a query that reads one page and must not wait for the lock.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{RowKind, Store, entity::Rows};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"cup").unpinned();
+    /// let _guard = rows.lock().await?;
+    /// assert_eq!(rows.snapshot().await?.header().await?, None);
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    #[must_use]
+    pub fn unpinned(self) -> Self {
+        Self { may_pin: false, ..self }
     }
 
     /// Reads the [`header`]; `None` if the entity doesn't exist or has expired.
@@ -187,6 +230,9 @@ impl Rows {
 
     /// Applies a batch atomically.
     pub async fn write(&self, batch: Batch) -> Result<()> {
+        if let Some(pins) = self.dba.pins().filter(|pins| pins.is_pinned(&self.name)) {
+            Box::pin(pinned_rows::save(pins, &*self.dba, &self.name, &batch)).await;
+        }
         write_rows(&*self.dba, &self.name, batch, &self.options).await
     }
 

@@ -57,6 +57,7 @@ use crate::format::stored_key::RowKind;
 use crate::limits::BATCH_BYTES_MAX;
 use crate::lock::Locks;
 use crate::options::CallOptions;
+use crate::pins::Pins;
 use crate::prefetch::Prefetch;
 use clock::SavedClock;
 use disk::Monitor;
@@ -116,6 +117,7 @@ pub struct Store {
     /// Notified of the writes through this handle, except vital ones.
     write_signal: Option<Arc<Notify>>,
     locks: Arc<Locks>,
+    pins: Arc<Pins>,
     tombstones: Arc<Tombstones>,
     env: Env,
 }
@@ -147,6 +149,7 @@ impl Store {
             gate: Arc::default(),
             poison,
             locks: Arc::default(),
+            pins: Arc::new(Pins::new(env.clock.clone())),
             tombstones: Arc::new(Tombstones::new(engine.clone(), env.clock.clone())),
             engine,
             durability,

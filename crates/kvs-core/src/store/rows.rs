@@ -19,6 +19,7 @@ use crate::limits::{self, BATCH_BYTES_MAX, BATCH_OPS_MAX, PAGE_BYTES_MAX};
 use crate::lock::Locks;
 use crate::options::CallOptions;
 use crate::page::Page;
+use crate::pins::Pins;
 use crate::prefetch::Prefetch;
 use crate::scan::{Order, ResumeToken, Scan, is_empty};
 use crate::stream;
@@ -234,6 +235,10 @@ impl Dba for Rows {
 
     fn locks(&self) -> Option<&Arc<Locks>> {
         Some(&self.store.locks)
+    }
+
+    fn pins(&self) -> Option<&Arc<Pins>> {
+        (self.kind == RowKind::Entity).then_some(&self.store.pins)
     }
 
     fn unchecked_ttl_now_ms(&self) -> Option<u64> {

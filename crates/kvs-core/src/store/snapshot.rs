@@ -31,7 +31,10 @@ impl Snapshot for Store {
 
     async fn load(&self, pages: BoxStream<'static, Vec<StoredRow>>) -> Result<u64> {
         let mut changed = false;
+        // A load replaces rows without saving them for the pinned snapshots.
+        self.pins.release_all();
         let loaded = self.load_pages(pages, &mut changed).await;
+        self.pins.release_all();
         loaded.map_err(|error| if changed { error.halfway("load") } else { error })
     }
 }

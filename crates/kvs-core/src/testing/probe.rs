@@ -13,6 +13,7 @@ use crate::key::Key;
 use crate::lock::Locks;
 use crate::options::CallOptions;
 use crate::page::Page;
+use crate::pins::Pins;
 use crate::scan::{Range, Scan};
 
 /// A power supply shared by several stores, which fails at one write.
@@ -189,5 +190,9 @@ impl Dba for Probe {
 
     fn locks(&self) -> Option<&Arc<Locks>> {
         self.dba.locks()
+    }
+
+    fn pins(&self) -> Option<&Arc<Pins>> {
+        self.dba.pins()
     }
 }

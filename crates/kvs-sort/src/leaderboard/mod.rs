@@ -47,7 +47,7 @@ pub use write::MEMBERS_AT_ONCE_MAX;
 /// calls then fail with [`Decode`](kvs_core::DbaError::Decode). Every write is one atomic batch: after an error nothing
 /// has changed, or, if the [outcome](kvs_core::DbaError::outcome) is unknown, either all or nothing.
 ///
-/// A query of ranks takes the writers' lock, and so reads one snapshot. The streams take no lock.
+/// A query of ranks takes the writers' lock, and so reads one snapshot. A stream reads one too, but lets writers continue.
 ///
 /// ```
 /// use std::sync::Arc;

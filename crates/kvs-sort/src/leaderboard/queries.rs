@@ -80,19 +80,19 @@ where
 
     /// Streams all entries from the top.
     ///
-    /// The stream is lazy and reads pages of 256 entries, each at a different time. A member whose score changes
-    /// concurrently may appear twice or not at all. Ranks number the entries as they are returned.
+    /// The stream is lazy and reads pages of 256 entries. It reads one [snapshot](entity::Rows::snapshot), which it takes when
+    /// it is first polled.
     pub fn standings(&self) -> BoxStream<'static, Standing<M>> {
         self.standings_from(1)
     }
 
-    /// Lazily streams the entries from this rank down. Finding the start costs as much as two calls of
-    /// [`at`](Self::at).
+    /// Like [`standings`](Self::standings), from this rank down.
     pub fn standings_from(&self, rank: u64) -> BoxStream<'static, Standing<M>> {
-        let this = self.clone();
-        stream::pages(Cursor::From(rank.max(1)), move |cursor| {
-            let this = this.clone();
+        let first = (self.clone(), Cursor::From(rank.max(1)));
+        stream::pages(first, move |(mut this, cursor): (Self, Cursor)| {
             Box::pin(async move {
+                // The later pages get the same snapshot again.
+                this.rows = this.rows.snapshot().await?;
                 let (rank, last) = match cursor {
                     Cursor::After(rank, last) => (rank, last),
                     Cursor::From(1) => (1, Vec::new()),
@@ -105,7 +105,7 @@ where
                 let next = keys.last().filter(|_| keys.len() == PAGE);
                 let next =
                     next.map(|last| Cursor::After(rank.saturating_add(PAGE as u64), last.clone()));
-                Ok((Standing::read_all(rank, keys)?, next))
+                Ok((Standing::read_all(rank, keys)?, next.map(|next| (this, next))))
             })
         })
     }

@@ -120,6 +120,8 @@ impl Operation for SortedCommand {
         let Context { rows, name, options, env, .. } = context;
         let set = SortedSet::<OrderedBytes>::new(rows, name).with(options.clone());
         let set = set.with_random(env.random.clone());
+        // Some queries run without the lock, also while their caller's transaction holds it.
+        let set = SortedSet { rows: set.rows.unpinned(), ..set };
         Ok(match self {
             Self::Insert { element } => Output::new(set.insert(&element).await?),
             Self::InsertAll { elements } => Output::new(set.insert_all(&elements).await?),

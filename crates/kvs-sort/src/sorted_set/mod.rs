@@ -234,7 +234,8 @@ where
 
     /// Streams all elements in ascending order.
     ///
-    /// The stream is lazy and reads pages of at most 1,024 elements. Each page shows the set at the time it is read.
+    /// The stream is lazy and reads pages of at most 1,024 elements. Like the other streams, it reads one
+    /// [snapshot](Rows::snapshot), which it takes when it is first polled.
     pub fn flatten(&self) -> BoxStream<'static, T> {
         self.range(..)
     }
@@ -310,12 +311,12 @@ where
         order: Order,
         page: Scan,
     ) -> BoxStream<'static, T> {
-        let this = self.clone();
-        let first = encode_bounds(bounds).map(|range| (range, page.page_rows()));
-        stream::lazy_pages(first, move |page: Result<(Range, usize)>| {
-            let this = this.clone();
+        let first = encode_bounds(bounds).map(|range| (self.clone(), range, page.page_rows()));
+        stream::lazy_pages(first, move |page: Result<(Self, Range, usize)>| {
             Box::pin(async move {
-                let ((start, end), page_rows) = page?;
+                let (mut this, (start, end), page_rows) = page?;
+                // The later pages get the same snapshot again.
+                this.rows = this.rows.snapshot().await?;
                 let state = this.state().await?;
                 let prefix = state.as_ref().map(|state| state.generation.prefix());
                 let prefix = prefix.unwrap_or_default();
@@ -332,7 +333,7 @@ where
                         Order::Ascending => (last, end),
                         Order::Descending => (start, last),
                     };
-                    Ok((range, scan.longer().page_rows()))
+                    Ok((this, range, scan.longer().page_rows()))
                 });
                 let element =
                     move |row: RowRef<'_>| ordered::from_bytes(strip(prefix.len(), row.clustering));

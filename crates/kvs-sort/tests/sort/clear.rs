@@ -23,8 +23,8 @@ async fn a_cleared_set_starts_empty() {
         assert_eq!(set.clear().await.unwrap(), 0);
         assert!(set.is_empty().await.unwrap());
         assert_eq!(set.first().await.unwrap(), None);
-        // The stream still returns the rest of its buffered page.
-        assert_eq!((first, all(begun).await.len()), (round, 15));
+        // The stream still returns the rest of its snapshot.
+        assert_eq!((first, all(begun).await.len()), (round, 49));
     }
     set.insert(&7).await.unwrap();
     assert_eq!(count(&*rows).await, 152);

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use kvs_core::env::{Random, SeededRandom};
+use kvs_core::stream;
 use kvs_core::testing::Probe;
-use kvs_sort::Leaderboard;
+use kvs_sort::{Leaderboard, SortedSet};
 
-use crate::{all, rows};
+use crate::{all, counted, rows};
 
 /// Members 0 to 399 change their scores, and the others keep theirs.
 const MOVING: u32 = 400;
@@ -83,4 +84,33 @@ async fn an_unchanged_member_is_listed_once() {
         game.over.store(true, Relaxed);
     };
     tokio::join!(game.play(), read);
+}
+
+#[tokio::test]
+async fn a_stream_of_standings_reads_one_snapshot() {
+    for (rows, members) in [(rows(), 600), (counted(rows()), 600), (counted(rows()), 1_200)] {
+        let board = Leaderboard::<u32>::new(rows, "name");
+        for member in 0..members {
+            board.set(&member, member.into()).await.unwrap();
+        }
+        let (expected, mut begun) = (all(board.standings()).await, board.standings());
+        stream::next(&mut begun).await.unwrap().unwrap();
+        // The first and the last member swap places.
+        board.set(&(members - 1), -1.0).await.unwrap();
+        board.set(&0, 1e9).await.unwrap();
+        assert_eq!(all(begun).await, expected[1..]);
+    }
+}
+
+#[tokio::test]
+async fn a_stream_of_elements_reads_one_snapshot() {
+    for rows in [rows(), counted(rows())] {
+        let set = SortedSet::<u32>::new(rows, "name");
+        set.insert_all(&Vec::from_iter(0..100)).await.unwrap();
+        let mut begun = set.flatten();
+        stream::next(&mut begun).await.unwrap().unwrap();
+        set.remove(&50).await.unwrap();
+        set.insert(&100).await.unwrap();
+        assert_eq!(all(begun).await, Vec::from_iter(1..100));
+    }
 }

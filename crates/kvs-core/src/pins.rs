@@ -1,38 +1,33 @@
-//! Copy-on-write snapshots of single entities, from which an embedded store serves the pages of a stream.
+//! Copy-on-write snapshots of single entities, from which a local store serves the pages of a stream.
 //!
 //! Before a write replaces a row of a pinned entity, it saves the old value in the entity's newest pin. A reader lays the
 //! values of its own pin and of all later ones over the current rows, and the oldest value of each row counts. So the cost of
 //! a write doesn't depend on the number of readers.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 
-use super::write_buffer::{Row, Rows};
-use super::{header, lay_over};
-use crate::batch::Batch;
-use crate::dba::{Dba, get_row};
 use crate::env::Clock;
 use crate::error::{DbaError, Outcome, Result};
-use crate::key::Key;
 use crate::memory::Pool;
-use crate::options::CallOptions;
-use crate::page::Page;
-use crate::scan::{Range, Scan, is_empty};
-use crate::stream;
+use crate::scan::{Range, is_empty};
+
+/// A row's value, or `None` if the row didn't exist.
+type Row = Option<Vec<u8>>;
+/// Rows by clustering key.
+type Rows = BTreeMap<Vec<u8>, Row>;
 
 /// A pin that isn't [retained](Pins::retain) expires after this long without a read.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// The approximate memory overhead of a saved row.
 const OVERHEAD: usize = 64;
 
-/// The pinned snapshots of a store.
-pub(super) struct Pins {
+/// The pinned snapshots of a store. Data types use them through [`Rows::snapshot`](crate::entity::Rows::snapshot).
+pub struct Pins {
     clock: Arc<dyn Clock>,
     /// Spares writes the lock while nothing is pinned.
     is_any: AtomicBool,
@@ -102,7 +97,7 @@ impl State {
 }
 
 impl Pins {
-    pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self { clock, is_any: AtomicBool::new(false), state: Mutex::default() }
     }
 
@@ -115,11 +110,11 @@ impl Pins {
     }
 
     /// Pins the entity `name`, whose lock the caller holds. Its `header` is saved at once, because it can expire without a write.
-    pub(super) fn pin(&self, name: Arc<[u8]>, header: Row) -> u64 {
+    pub(crate) fn pin(&self, name: Arc<[u8]>, header: Row) -> u64 {
         self.change(|state| {
             state.last_id += 1;
-            state.bytes += size(&header::CLUSTERING, &header);
-            let saved = Rows::from([(header::CLUSTERING.to_vec(), header)]);
+            state.bytes += size(&[], &header);
+            let saved = Rows::from([(Vec::new(), header)]);
             let pin = Pin { saved, used: Some(self.clock.monotonic()) };
             state.entities.entry(name.clone()).or_default().insert(state.last_id, pin);
             state.names.insert(state.last_id, name);
@@ -128,7 +123,7 @@ impl Pins {
     }
 
     /// Keeps a pin however long it is idle, and releases it when the result is dropped.
-    pub(super) fn retain(self: &Arc<Self>, id: u64) -> Retained {
+    pub(crate) fn retain(self: &Arc<Self>, id: u64) -> Retained {
         let State { entities, names, .. } = &mut *self.state.lock();
         if let Some(pin) = names.get(&id).and_then(|name| entities.get_mut(name)?.get_mut(&id)) {
             pin.used = None;
@@ -137,22 +132,23 @@ impl Pins {
     }
 
     /// Releases all pins, because rows change without being saved.
-    pub(super) fn release_all(&self) {
+    pub(crate) fn release_all(&self) {
         self.change(|state| *state = State { last_id: state.last_id, ..State::default() });
     }
 
-    pub(super) fn is_pinned(&self, name: &[u8]) -> bool {
-        self.is_any.load(Ordering::SeqCst) && self.state.lock().entities.contains_key(name)
+    /// Costs one atomic load while nothing is pinned. Otherwise it also releases idle pins, so that a reader that has vanished
+    /// doesn't slow writes down for good.
+    pub(crate) fn is_pinned(&self, name: &[u8]) -> bool {
+        self.is_any.load(Ordering::SeqCst) && self.change(|state| state.entities.contains_key(name))
     }
 
-    /// Saves the row that a write is about to replace. The caller holds the entity's lock.
-    pub(super) async fn save_row(&self, rows: &dyn Dba, name: &[u8], key: &[u8]) {
-        if !self.is_any.load(Ordering::SeqCst)
-            || self.state.lock().newest(name).is_none_or(|pin| pin.saved.contains_key(key))
-        {
-            return;
-        }
-        let row = get_row(rows, name, key, &CallOptions::default()).await;
+    /// Returns whether a write must [save](Self::save) this row first.
+    pub(crate) fn needs(&self, name: &[u8], key: &[u8]) -> bool {
+        self.state.lock().newest(name).is_some_and(|pin| !pin.saved.contains_key(key))
+    }
+
+    /// Saves the result of reading a row that a write is about to replace. The caller holds the entity's lock.
+    pub(crate) fn save(&self, name: &[u8], key: &[u8], row: Result<Row>) {
         self.change(|state| match row {
             Ok(row) => {
                 // The newest pin may have been released during the read.
@@ -170,17 +166,8 @@ impl Pins {
         });
     }
 
-    /// Saves the rows that `writes` is about to replace. The caller holds the entity's lock.
-    pub(super) async fn save(&self, rows: &dyn Dba, name: &[u8], writes: &Batch) {
-        if self.is_pinned(name) {
-            for op in writes.ops() {
-                self.save_row(rows, name, op.clustering()).await;
-            }
-        }
-    }
-
     /// Returns the values that the rows in `range` had at the pin `id`, if they have changed since.
-    fn replaced(&self, name: &[u8], id: u64, range: &Range) -> Result<Rows> {
+    pub(crate) fn replaced(&self, name: &[u8], id: u64, range: &Range) -> Result<Rows> {
         let mut state = self.state.lock();
         let pins = state.entities.get_mut(name).ok_or_else(released)?;
         let pin = pins.get_mut(&id).ok_or_else(released)?;
@@ -196,7 +183,7 @@ impl Pins {
 }
 
 /// A guard that releases a pin when it is dropped.
-pub(super) struct Retained {
+pub(crate) struct Retained {
     pins: Arc<Pins>,
     id: u64,
 }
@@ -214,89 +201,27 @@ fn released() -> DbaError {
     DbaError::Ring { operation, reason: reason.to_owned(), outcome, is_retryable: false }
 }
 
-/// A read-only view of the rows at a pin.
-pub(super) struct PinnedRows {
-    pub(super) rows: Arc<dyn Dba>,
-    pub(super) pins: Arc<Pins>,
-    pub(super) id: u64,
-}
-
-const READ_ONLY: DbaError = DbaError::Unsupported { operation: "writing", on: "to a snapshot" };
-
-#[async_trait]
-impl Dba for PinnedRows {
-    async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
-        let found = self.rows.get_with(key, options).await?;
-        // The saved values are checked after the read, so that they cover any write that it saw.
-        let at = Bound::Included(key.clustering().to_vec());
-        let mut replaced = self.pins.replaced(key.partition(), self.id, &(at.clone(), at))?;
-        Ok(replaced.remove(key.clustering()).unwrap_or(found))
-    }
-
-    async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {
-        stream::filled(scan, |scan| async move {
-            let page = self.rows.scan_with(name, &scan, options).await?;
-            lay_over(page, &scan, |range| self.pins.replaced(name, self.id, range))
-        })
-        .await
-    }
-
-    async fn put_with(&self, _: &Key, _: Vec<u8>, _: &CallOptions) -> Result<()> {
-        Err(READ_ONLY)
-    }
-
-    async fn delete_with(&self, _: &Key, _: &CallOptions) -> Result<()> {
-        Err(READ_ONLY)
-    }
-
-    async fn write_with(&self, _: &[u8], _: Batch, _: &CallOptions) -> Result<()> {
-        Err(READ_ONLY)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::env::Env;
-    use crate::format::stored_key::RowKind;
-    use crate::store::Store;
 
-    #[tokio::test]
-    async fn each_pin_keeps_its_rows_until_it_is_released() {
+    #[test]
+    fn a_write_to_any_entity_releases_an_abandoned_pin() {
         let (env, clock) = Env::manual(0, 7);
-        let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
-        let pins = Arc::new(Pins::new(env.clock));
-        let write = async |batch: Batch| {
-            pins.save(&*rows, b"e", &batch).await;
-            rows.write(b"e", batch).await.unwrap();
-        };
-        let read = async |id| {
-            let pinned = PinnedRows { rows: rows.clone(), pins: pins.clone(), id };
-            let page = pinned.scan(b"e", &Scan::all()).await.ok()?;
-            String::from_utf8(page.rows().flat_map(|row| row.value).copied().collect()).ok()
-        };
-        let mut ids = Vec::new();
-        for batch in [
-            Batch::new().put("a", "1").put("b", "2"),
-            Batch::new().put("a", "3").put("c", "4"),
-            Batch::new().delete("b").put("a", "5"),
-        ] {
-            write(batch).await;
-            ids.push(pins.pin(Arc::from(*b"e"), None));
-        }
-        write(Batch::new().delete("c").put("d", "6")).await;
-        for (id, expected) in ids.iter().zip(["12", "324", "54"]) {
-            assert_eq!(read(*id).await.unwrap(), expected);
-        }
-
-        let _first = pins.retain(ids[0]);
+        let pins = Pins::new(env.clock);
+        pins.pin(Arc::from(*b"e"), None);
         clock.advance(2 * IDLE_MAX);
-        drop(pins.retain(ids[1]));
-        assert_eq!((read(ids[1]).await, read(ids[2]).await), (None, None));
-        assert_eq!(read(ids[0]).await.unwrap(), "12");
+        assert!(!pins.is_pinned(b"other") && !pins.is_any.load(Ordering::SeqCst));
+    }
 
+    #[test]
+    fn the_oldest_pin_is_released_when_the_saved_rows_exceed_their_memory() {
+        let pins = Pins::new(Env::manual(0, 7).0.clock);
+        let id = pins.pin(Arc::from(*b"e"), None);
+        pins.save(b"e", b"a", Ok(Some(vec![1])));
         pins.state.lock().trim(Duration::ZERO, 0);
-        assert_eq!(read(ids[0]).await, None);
+        assert!(pins.replaced(b"e", id, &crate::scan::EVERYTHING).is_err());
         assert!(pins.state.lock().bytes == 0 && !pins.is_pinned(b"e"));
     }
 }
