@@ -179,7 +179,9 @@ fn table(command: &TableCommand) -> Option<&'static str> {
         TableCommand::Put { .. } | TableCommand::Replace { .. } => "d:table.put",
         TableCommand::Delete { .. } => "d:table.delete",
         TableCommand::Clear => "d:table.clear",
-        TableCommand::DropIndex { .. } | TableCommand::DeclareColumns { .. } => "d:table.alter",
+        TableCommand::DropIndex { .. }
+        | TableCommand::DeclareColumns { .. }
+        | TableCommand::CheckColumns { .. } => "d:table.alter",
         _ => return None,
     })
 }

@@ -37,6 +37,7 @@ impl Command {
                     TableCommand::Declare { .. }
                         | TableCommand::DeclareExact { .. }
                         | TableCommand::DeclareColumns { .. }
+                        | TableCommand::CheckColumns { .. }
                 )
         )
     }

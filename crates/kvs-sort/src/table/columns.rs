@@ -1,18 +1,18 @@
 //! The column types that a table remembers.
 //!
-//! A table only stores the types. Clients that turn text into records or queries apply them, so that every file and
+//! A table stores the types, and refuses values that don't fit a declared one. Clients that turn text into records or queries apply them, so that every file and
 //! every query agrees on what `01/02/2021` means.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-use kvs_core::codec::JsonRecord;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::index::FIELD_BYTES_MAX;
 use super::record::Object;
 use super::state::State;
+use super::write::PendingWrite;
 use super::{Table, TableError};
 
 /// The maximum number of columns whose types a table remembers.
@@ -110,7 +110,7 @@ impl ColumnType {
         matches!(self, Self::Date | Self::DateTime)
     }
 
-    /// Returns whether a query of this type can find `value`.
+    /// Returns whether a query of this type can find `value`. An object fits every type, because no index has it.
     fn is_type_of(self, value: &Value) -> bool {
         let is_digit = |byte: &u8| byte.is_ascii_digit();
         match (self, value) {
@@ -132,7 +132,8 @@ impl ColumnType {
                 [a, b, c, d, e, f, g, h].into_iter().all(is_digit)
                     && time.first().is_none_or(|mark| *mark == b'T' && self == Self::DateTime)
             }
-            (Self::Number, Value::Number(_))
+            (_, Value::Object(_))
+            | (Self::Number, Value::Number(_))
             | (Self::Boolean, Value::Bool(_))
             | (Self::String, Value::String(_)) => true,
             _ => false,
@@ -140,22 +141,20 @@ impl ColumnType {
     }
 }
 
-impl Columns {
-    /// Returns the first column in which `record` has a value of another type than the column's.
-    ///
-    /// ```
-    /// use kvs_core::codec::JsonRecord;
-    /// use kvs_sort::table::{Column, ColumnType, Columns};
-    ///
-    /// let mut columns = Columns::default();
-    /// columns.types.insert("zip".to_owned(), Column::declared(ColumnType::String));
-    /// let record = JsonRecord { version: 1, text: r#"{"zip":10001}"#.to_owned() };
-    /// assert_eq!(columns.misfit(&record), Some(("zip", ColumnType::String)));
-    /// ```
-    pub fn misfit(&self, record: &JsonRecord) -> Option<(&str, ColumnType)> {
-        let object = Object::parse(&record.text).ok()?;
-        let mut types = self.types.iter().map(|(name, column)| (name.as_str(), column.kind));
-        types.find(|(name, kind)| !object.values(name).into_iter().all(|it| kind.is_type_of(it)))
+impl Object<'_> {
+    /// Returns the first declared column in which this record has a value of another type. Values that are unchanged from the
+    /// record `before` pass, so that a record that predates its column's type can still be updated.
+    pub(super) fn misfit<'a>(
+        &self,
+        types: &'a BTreeMap<String, Column>,
+        before: Option<&Object<'_>>,
+    ) -> Option<(&'a str, ColumnType)> {
+        let declared = types.iter().filter(|(_, column)| column.is_declared);
+        declared.map(|(name, column)| (name.as_str(), column.kind)).find(|(name, kind)| {
+            let values = self.values(name);
+            !values.iter().all(|value| kind.is_type_of(value))
+                && before.is_none_or(|before| before.values(name) != values)
+        })
     }
 }
 
@@ -212,20 +211,13 @@ impl Table {
         Ok(Columns { types: columns, is_typed, key })
     }
 
-    /// Stores the types of these columns. Other columns and all records stay as they are.
-    ///
-    /// A declared type replaces any other. An inferred type can only widen another inferred one, from integer to number
-    /// or from date to date-time.
-    ///
-    /// # Errors
-    /// [`Declaration`](TableError::Declaration) if a type conflicts with the stored one, if it would change the keys of
-    /// existing records, or if the table would have more than [`COLUMNS_MAX`] types.
-    pub async fn declare_columns(
+    /// Stores the types of these columns, without checking the records.
+    pub(super) async fn store_columns(
         &self,
+        mut pending: PendingWrite,
         types: &BTreeMap<String, Column>,
     ) -> Result<(), TableError> {
         let refused = |problem| TableError::Declaration { name: self.name(), problem };
-        let mut pending = self.begin_write().await?;
         let state = &mut pending.state;
         state.is_typed |= state.len() == 0;
         for (name, new) in types {

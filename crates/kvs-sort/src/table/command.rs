@@ -99,7 +99,7 @@ pub enum TableCommand {
     },
     /// Returns the table's [`Columns`](super::Columns).
     Columns,
-    /// Stores the types of columns. Returns `()`.
+    /// Stores the types of columns, without checking the records. Returns `()`.
     DeclareColumns {
         /// The columns by name.
         types: BTreeMap<String, Column>,
@@ -123,6 +123,13 @@ pub enum TableCommand {
     CanonicalKey {
         /// The key as it was written.
         key: TableKey,
+    },
+    /// Runs one step of [`Table::declare_columns`]. Returns the cursor for the next step, or `None` once the types are stored.
+    CheckColumns {
+        /// The columns by name.
+        types: BTreeMap<String, Column>,
+        /// The cursor from the previous step.
+        after: Option<Bytes>,
     },
 }
 
@@ -165,6 +172,7 @@ impl TableCommand {
             | Self::Follow { .. }
             | Self::Unfollow { .. }
             | Self::DeclareColumns { .. }
+            | Self::CheckColumns { .. }
             | Self::Seen { .. } => false,
         }
     }
@@ -218,8 +226,11 @@ impl TableCommand {
             }
             Self::Columns => Output::new(table.columns().await?),
             Self::DeclareColumns { types } => {
-                table.declare_columns(&types).await?;
+                table.store_columns(table.begin_write().await?, &types).await?;
                 Output::new(())
+            }
+            Self::CheckColumns { types, after } => {
+                Output::new(table.check_columns(&types, after).await?)
             }
         })
     }

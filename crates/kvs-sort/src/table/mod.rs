@@ -11,6 +11,7 @@
 mod alias;
 mod build;
 mod check;
+mod column_check;
 mod columns;
 mod command;
 mod error;

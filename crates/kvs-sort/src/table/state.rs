@@ -49,8 +49,24 @@ pub(super) struct State {
     pub(super) is_typed: bool,
     /// The numbers of the indexes that have needed an [overflow list](super::overflow), each with the number of that list.
     pub(super) overflow_lists: BTreeMap<u32, u32>,
+    pub(super) check: Option<ColumnCheck>,
     #[serde(skip)]
     pub(super) expires_at_ms: Option<u64>,
+}
+
+/// An unfinished [check](super::column_check) of new column types.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct ColumnCheck {
+    pub(super) types: BTreeMap<String, Column>,
+    /// The records up to this key fit the types.
+    pub(super) after: Vec<u8>,
+}
+
+/// The state of a table with overflow lists but without a check of column types.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StateV4 {
+    v3: StateV3,
+    overflow_lists: BTreeMap<u32, u32>,
 }
 
 /// The state of a table with column types but without overflow lists.
@@ -107,11 +123,21 @@ impl Schema for StateV3 {
     }
 }
 
-impl Schema for State {
+impl Schema for StateV4 {
     const VERSION: u32 = 4;
     type Previous = StateV3;
 
-    fn migrate(StateV3 { v2, columns, is_typed }: StateV3) -> Self {
+    fn migrate(v3: StateV3) -> Self {
+        Self { v3, overflow_lists: BTreeMap::new() }
+    }
+}
+
+impl Schema for State {
+    const VERSION: u32 = 5;
+    type Previous = StateV4;
+
+    fn migrate(StateV4 { v3, overflow_lists }: StateV4) -> Self {
+        let StateV3 { v2, columns, is_typed } = v3;
         let StateV2 { v1, followers, changes } = v2;
         let StateV1 { generation, versions, key, indexes, next, dropped } = v1;
         Self {
@@ -125,6 +151,7 @@ impl Schema for State {
             changes,
             columns,
             is_typed,
+            overflow_lists,
             ..Self::default()
         }
     }
@@ -161,18 +188,21 @@ impl State {
     /// Encodes the header, in the oldest version that can express this state.
     pub(super) fn into_header(self) -> Result<Vec<u8>> {
         let expires_at_ms = self.expires_at_ms;
-        let header = if self.overflow_lists.is_empty() {
+        let header = if self.check.is_none() {
             let has_columns = self.has_columns();
             let Self { generation, versions, key, indexes, next, dropped, .. } = self;
             let v1 = StateV1 { generation, versions, key, indexes, next, dropped };
             let v2 = StateV2 { v1, followers: self.followers, changes: self.changes };
-            if has_columns {
-                let v3 = StateV3 { v2, columns: self.columns, is_typed: self.is_typed };
+            let v3 = StateV3 { v2, columns: self.columns, is_typed: self.is_typed };
+            if !self.overflow_lists.is_empty() {
+                let v4 = StateV4 { v3, overflow_lists: self.overflow_lists };
+                header::encode(Table::TYPE, &Versioned(v4))?
+            } else if has_columns {
                 header::encode(Table::TYPE, &Versioned(v3))?
-            } else if v2.followers.is_empty() {
-                header::encode(Table::TYPE, &v2.v1)?
+            } else if v3.v2.followers.is_empty() {
+                header::encode(Table::TYPE, &v3.v2.v1)?
             } else {
-                header::encode(Table::TYPE, &Versioned(v2))?
+                header::encode(Table::TYPE, &Versioned(v3.v2))?
             }
         } else {
             header::encode(Table::TYPE, &Versioned(self))?

@@ -130,6 +130,12 @@ impl PendingWrite {
             old.as_ref().map(|old| Object::parse(&old.text)).transpose().map_err(refused)?;
         let after =
             new.as_ref().map(|new| Object::parse(&new.text)).transpose().map_err(refused)?;
+        if let Some(after) = &after {
+            if let Some((column, kind)) = after.misfit(&self.state.columns, before.as_ref()) {
+                return Err(refused(format!("its {column} is not of the declared type {kind}")));
+            }
+            self.state.check.take_if(|check| after.misfit(&check.types, None).is_some());
+        }
         let mut batch = Batch::new();
         for index in &self.before.indexes {
             let overflowed = self.state.overflows(&self.rows, index.number, key.bytes()).await?;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use kvs_core::Key;
-use kvs_core::codec::Record;
-use kvs_core::entity::header;
+use kvs_core::codec::{Bytes, Record};
+use kvs_core::entity::{LocalEntities, header, operation};
+use kvs_core::env::Env;
+use kvs_core::{CallOptions, EntityStore, Key};
 use kvs_sort::table::{
-    Built, Column, ColumnType, DateOrder, Find, INDEX_ROWS_MAX, Indexes, Table, TableError,
-    TableKey,
+    BUILD_RECORDS, Built, Column, ColumnType, DateOrder, Find, INDEX_ROWS_MAX, Indexes, Table,
+    TableCommand, TableError, TableKey,
 };
 use serde_json::{Value, json};
 
@@ -102,4 +103,56 @@ async fn the_stored_format_is_stable() {
     // Version 3: the fields of version 1, followers, change counter, columns, whether it is typed.
     let expected = b"\x01\x05table\x01\x03\x00\x01\x10\x00\x00\x00\x00\x00\x00\x00\x01\x01a\x04\x00\x01\x01\x00\x01\x03\x01";
     assert_eq!(stored.escape_ascii().to_string(), expected.escape_ascii().to_string());
+}
+
+#[tokio::test]
+async fn a_declared_type_refuses_other_values() {
+    let (table, _) = declared(&Indexes::new()).await;
+    table.declare_columns(&one("zip", Column::inferred(ColumnType::String))).await.unwrap();
+    put(&table, 1, json!({ "zip": 10_001 })).await.unwrap();
+    let types = one("zip", Column::declared(ColumnType::String));
+    assert!(matches!(table.declare_columns(&types).await, Err(TableError::Declaration { .. })));
+    put(&table, 1, json!({ "zip": "10001" })).await.unwrap();
+    table.declare_columns(&types).await.unwrap();
+    for zip in [json!(10_001), json!(["10001", 10_002])] {
+        let refused = put(&table, 2, json!({ "zip": zip })).await;
+        assert!(matches!(refused, Err(TableError::Record { .. })), "{refused:?}");
+    }
+    put(&table, 2, json!({ "zip": null })).await.unwrap();
+}
+
+#[tokio::test]
+async fn no_record_slips_in_behind_the_check_of_a_new_type() {
+    let store = LocalEntities::new(crate::rows());
+    let table = Table::new(store.rows(), "table");
+    table.declare(&Indexes::new()).await.unwrap();
+    for key in 0..=BUILD_RECORDS as u32 {
+        put(&table, key, json!({ "zip": "10001" })).await.unwrap();
+    }
+    let types = one("zip", Column::declared(ColumnType::String));
+    let (options, env) = (CallOptions::default(), Env::system());
+    let step = async |after| -> Result<Option<Bytes>, TableError> {
+        let command = TableCommand::CheckColumns { types: types.clone(), after };
+        operation::run(&store, b"table", command, &options, &env).await
+    };
+
+    let after = step(None).await.unwrap();
+    let stored = store.rows().get(&Key::new(b"table", header::CLUSTERING)).await.unwrap().unwrap();
+    // Version 5: the fields of version 4, the types that are being checked, and the last key that fits them.
+    let last = after.clone().unwrap().0;
+    let fields =
+        b"\x01\x05table\x01\x05\x00\x01\x10\x01\x01\xe9\x07\x00\x00\x00\x00\x00\x00\x00\x00\x00";
+    let check = b"\x01\x01\x03zip\x05\x01\x00\x00\x00\x00";
+    assert_eq!(stored, [&fields[..], &check[..], &[last.len() as u8][..], &last[..]].concat());
+
+    put(&table, 0, json!({ "zip": 10_001 })).await.unwrap();
+    assert!(matches!(step(after).await, Err(TableError::Declaration { .. })));
+    assert!(table.declare_columns(&types).await.is_err());
+    assert!(table.columns().await.unwrap().types.is_empty());
+
+    put(&table, 0, json!({ "zip": "10001" })).await.unwrap();
+    let after = step(None).await.unwrap();
+    put(&table, 1, json!({ "zip": "10002" })).await.unwrap();
+    assert_eq!(step(after).await.unwrap(), None);
+    assert_eq!(table.columns().await.unwrap().types, types);
 }

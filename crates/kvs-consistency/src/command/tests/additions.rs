@@ -10,6 +10,7 @@ fn table_commands_have_a_stable_encoding() {
         (TableCommand::FindExact { find, or_digits: true }, &[20, 0, 0, 0, 0, 0, 0, 1, 1]),
         (TableCommand::OutdatedIndexes, &[21]),
         (TableCommand::CanonicalKey { key: TableKey::new(&true).unwrap() }, &[22, 2, 1, 1]),
+        (TableCommand::CheckColumns { types: [].into(), after: None }, &[23, 0, 0]),
     ] {
         let command = Command::Table(command);
         assert_eq!(command.to_bytes().unwrap(), [&[1, 13], bytes].concat());

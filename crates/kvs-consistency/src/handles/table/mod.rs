@@ -6,7 +6,6 @@ mod versions;
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
-use futures_util::TryStreamExt;
 use kvs_core::codec::ordered::KeyOf;
 use kvs_core::codec::{Bytes, JsonRecord, Record};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
@@ -130,7 +129,7 @@ where
     ///
     /// # Errors
     /// [`Record`](TableError::Record) if the record can't be stored, for example because an indexed field is an object or
-    /// too long. [`NotUnique`](TableError::NotUnique) if it violates a unique index.
+    /// too long, or a value doesn't fit its column's declared type. [`NotUnique`](TableError::NotUnique) if it violates a unique index.
     pub async fn put<Q>(&self, key: &Q, record: &V) -> Result<bool, TableError>
     where
         Q: KeyOf<K> + Sync + ?Sized,
@@ -195,10 +194,10 @@ where
     }
 
     /// Stores the types of these columns. Front ends convert the text of imports and queries to these types. This handle
-    /// doesn't: it stores records as they are. In a typed table, a numeric key column makes `7` and `"7"` name
+    /// doesn't: it stores records as they are, unless a value doesn't fit a declared type. In a typed table, a numeric key column makes `7` and `"7"` name
     /// one record for every client.
     ///
-    /// Declaring a new type reads all records first. It is safe to repeat, and ignores the command id.
+    /// Declaring a new type reads all records first, while writes continue. It is safe to repeat, and ignores the command id.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -223,27 +222,14 @@ where
         &self,
         types: &BTreeMap<String, Column>,
     ) -> Result<(), TableError> {
-        let stored = self.columns().await?.unwrap_or_default().types;
-        let mut changed = Columns::default();
-        changed.types.clone_from(types);
-        changed.types.retain(|name, new| {
-            new.is_declared && stored.get(name).is_none_or(|old| old.kind != new.kind)
-        });
-        if !changed.types.is_empty() {
-            let json = Table::<serde_json::Value, JsonRecord>::new(self.entity.without_command());
-            let mut rows = json.all().stream();
-            while let Some(row) = rows.try_next().await? {
-                if let Some((column, kind)) = changed.misfit(&row.record) {
-                    let name = String::from_utf8_lossy(self.entity.name()).into_owned();
-                    let problem = format!(
-                        "it has records whose {column} is not of the type {kind}, and queries would miss them; \
-                         load the records into a new table with that type"
-                    );
-                    return Err(TableError::Declaration { name, problem });
-                }
+        let (this, mut after) = (Self::new(self.entity.without_command()), None);
+        loop {
+            let step = TableCommand::CheckColumns { types: types.clone(), after };
+            after = this.run::<Option<Bytes>>(step).await?;
+            if after.is_none() {
+                return Ok(());
             }
         }
-        self.restore_columns(types).await
     }
 
     /// Like [`declare_columns`](Self::declare_columns), but doesn't check the records. Use it to copy the types of a table

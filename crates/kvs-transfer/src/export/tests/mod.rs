@@ -160,6 +160,23 @@ async fn reformatted_dates_and_identifiers_are_reported() {
 }
 
 #[tokio::test]
+async fn a_record_that_predates_a_declared_type_is_copied() {
+    use kvs::{Column, ColumnType};
+
+    let (kvs, record) = (Kvs::memory(), json!({ "zip": 10_001 }));
+    let table = kvs.table::<Value, Value>("t", &Indexes::new()).await.unwrap();
+    table.declare_columns(&[].into()).await.unwrap();
+    table.put(&json!(1), &record).await.unwrap();
+    let types = [("zip".to_owned(), Column::declared(ColumnType::String))].into();
+    table.restore_columns(&types).await.unwrap();
+    for copy in copies(&kvs, "t").await {
+        let table = copy.entities().existing_table::<Value, Value>("t");
+        assert_eq!(table.get(&json!(1)).await.unwrap().as_ref(), Some(&record));
+        assert_eq!(table.columns().await.unwrap().unwrap().types, types);
+    }
+}
+
+#[tokio::test]
 async fn an_empty_table_keeps_its_declaration() {
     let kvs = Kvs::memory();
     kvs.table::<Value, Value>("t", &Indexes::new().key(["{id}"]).on(["a", "b"])).await.unwrap();

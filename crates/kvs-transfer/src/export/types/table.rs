@@ -278,6 +278,15 @@ impl Importer for Records {
             }
         }
         if *typed {
+            // The file may have records that predate a declared type, so `finish` declares the types that no stored record needs
+            // to be checked for.
+            let stored = self.table.columns().await?.unwrap_or_default().types;
+            let is_empty = self.table.is_empty().await?;
+            for (name, column) in &mut columns {
+                let is_inferred = |old: &Column| !old.is_declared && old.kind == column.kind;
+                let is_deferred = stored.get(name).map_or(is_empty, is_inferred);
+                column.is_declared &= !is_deferred;
+            }
             self.table.declare_columns(&columns).await?;
         }
         Ok(())
@@ -288,7 +297,9 @@ impl Importer for Records {
     }
 
     async fn finish(&mut self) -> Result<Vec<String>> {
-        let is_deferred = !self.declaration.typed || self.spellings.lock().is_mixed();
+        let is_deferred = !self.declaration.typed
+            || self.spellings.lock().is_mixed()
+            || self.declaration.columns.values().any(|column| column.is_declared);
         if is_deferred && !self.declaration.columns.is_empty() {
             self.table.restore_columns(&self.declaration.columns).await?;
         }
