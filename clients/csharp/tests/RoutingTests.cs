@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 
 namespace Tests;
@@ -82,12 +83,17 @@ internal static class RoutingTests
             await Until(async () =>
             {
                 var before = await ForwardedAsync();
+                var watch = Stopwatch.StartNew();
                 for (var n = 0; n < 60; n++)
                 {
                     await kvs.Feed(Name($"feed/{n} é")).AddAsync("goal");
                     await kvs.Counter(Name($"{n}")).AddAsync();
                 }
-                return await ForwardedAsync() - before < 20;
+                var after = await ForwardedAsync();
+                // The nodes also forward their own polls, so count those for as long.
+                await Task.Delay(watch.Elapsed);
+                var polls = await ForwardedAsync() - after;
+                return after - before - polls < 20;
             });
         }
     }

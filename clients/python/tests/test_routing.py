@@ -1,6 +1,7 @@
 import json
 import re
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -116,10 +117,14 @@ def test_the_nodes_stop_forwarding_the_calls_of_a_busy_client(urls: list[str], n
         return sum(int(re.findall(r"^kvs_entity_forwarded_total (\d+)", page, re.M)[0]) for page in pages)
 
     def is_routed(call: Callable[[str], object]) -> bool:
-        before = forwarded()
+        before, start = forwarded(), time.monotonic()
         for n in range(120):
             call(f"{name}/{n} é")
-        return forwarded() - before < 20
+        after = forwarded()
+        # The nodes also forward their own polls, so count those for as long.
+        time.sleep(time.monotonic() - start)
+        polls = forwarded() - after
+        return after - before - polls < 20
 
     with Kvs(urls, password=PASSWORD, timeout=120, db=db) as kvs:
         wait_until(lambda: is_routed(lambda key: kvs.feed(f"feed/{key}").add("goal")))

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { Kvs, type Step, tx } from "kvs-client";
 import { PASSWORD } from "./cluster.ts";
 import { becomes, client, cluster, same, serve } from "./fixture.ts";
@@ -112,9 +113,13 @@ test("the nodes stop forwarding the calls of a busy client", async () => {
       (key: string) => kvs.counter(key).add(1),
     ]) {
       await becomes(async () => {
-        const before = await forwarded();
+        const [before, start] = [await forwarded(), performance.now()];
         for (let n = 0; n < 120; n++) await call(`routed/${n} é`);
-        return (await forwarded()) - before < 20;
+        const after = await forwarded();
+        // The nodes also forward their own polls, so count those for as long.
+        await setTimeout(performance.now() - start);
+        const polls = (await forwarded()) - after;
+        return after - before - polls < 20;
       }, true);
     }
   }

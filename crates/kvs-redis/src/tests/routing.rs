@@ -13,15 +13,19 @@ fn servers(ring: &Ring) -> Servers {
     Servers::new(addresses.collect(), None, Env::system())
 }
 
-/// Increments some keys, and returns the number of calls that the nodes have forwarded in that time, including their own.
+/// Increments some keys, and returns about how many of those calls the nodes have forwarded.
 async fn forwarded_by(client: &Kvs, nodes: &[Kvs]) -> u64 {
     let count = |kvs: &Kvs| kvs.node().unwrap().logs().counters().forwarded;
-    let before: u64 = nodes.iter().map(count).sum();
+    let forwarded = || nodes.iter().map(count).sum::<u64>();
+    let (before, start) = (forwarded(), tokio::time::Instant::now());
     for n in 0..KEYS / 2 {
         client.increment(format!("key {n}"), 1).await.unwrap();
         client.increment(format!("{{tag {n}}} key"), 1).await.unwrap();
     }
-    nodes.iter().map(count).sum::<u64>() - before
+    let after = forwarded();
+    // The nodes also forward their own polls, so count those for as long.
+    tokio::time::sleep(start.elapsed()).await;
+    (after - before).saturating_sub(forwarded() - after)
 }
 
 #[tokio::test(flavor = "multi_thread")]
