@@ -10,8 +10,7 @@ images:
   # Replace this with the image that you built from deploy/Dockerfile.
   - name: kvs
     newName: registry.example.com/kvs
-# These manifests have no TLS, so the nodes refuse to start. If passwords may cross your cluster's network in clear text, uncomment
-# this patch. Otherwise use the Helm chart with tls.clients.secret.
-#patches:
-#  - target: { kind: StatefulSet }
-#    patch: '[{ "op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--trusted-network" }]'
+patches:
+  # This file is missing on purpose, so that nothing is applied before you have read trusted-network.yaml.example.
+  - path: trusted-network.yaml
+    target: { kind: StatefulSet }

@@ -39,8 +39,10 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # A job can't be changed, so each version has its own name.
-  name: kvs-restart-1e0eaa
+  name: kvs-restart-fecb13
 spec:
+  # Without Helm the name stays the same for another image, so the old job must be gone by then.
+  ttlSecondsAfterFinished: 600
   template:
     spec:
       # Service links would add variables that start with KVS_, like the node's settings.
@@ -55,6 +57,18 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       serviceAccountName: kvs-restart
       restartPolicy: OnFailure
+      initContainers:
+        # No pod is deleted unless its new image can be pulled, and has this chart's release.
+        - name: check-image
+          image: "kvs:0.2.0"
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          command: [sh, -c, 'kvs --version | grep -F "kvs 0.2."']
+          resources:
+            requests: { cpu: 100m, memory: 128Mi }
+            limits: { memory: 128Mi }
       containers:
         - name: restart
           image: "registry.k8s.io/kubectl:v1.34.0"

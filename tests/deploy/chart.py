@@ -93,6 +93,14 @@ def check_restart_job(objects: Object) -> None:
     assert is_deleted(objects["StatefulSet"]["spec"]["selector"]["matchLabels"])
     assert is_deleted(labels | {"kvs/node-protocol": "9"})
 
+    [check] = pod["initContainers"]
+    assert check["image"] == objects["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]["image"]
+    run(*check["command"], env={"PATH": f"{Path(KVS).parent}:{os.environ['PATH']}"})
+    older = Path(tempfile.mkdtemp(dir=root), "kvs")
+    older.write_text("#!/bin/sh\necho kvs 0.1.3")
+    older.chmod(0o755)
+    assert subprocess.run(check["command"], env={"PATH": f"{older.parent}:{os.environ['PATH']}"}, check=False).returncode == 1
+
     [subject], role = objects["RoleBinding"]["subjects"], objects["Role"]
     assert pod["serviceAccountName"] == subject["name"] == objects["ServiceAccount"]["metadata"]["name"]
     assert objects["RoleBinding"]["roleRef"]["name"] == role["metadata"]["name"] and "automountServiceAccountToken" not in pod

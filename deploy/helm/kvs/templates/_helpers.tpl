@@ -67,6 +67,15 @@ securityContext:
 {{ include "kvs.podWithToken" . }}
 serviceAccountName: {{ .Release.Name }}-restart
 restartPolicy: OnFailure
+{{- $version := semver .Chart.AppVersion }}
+initContainers:
+  # No pod is deleted unless its new image can be pulled, and has this chart's release.
+  - name: check-image
+    {{- include "kvs.container" . | nindent 4 }}
+    command: [sh, -c, 'kvs --version | grep -F "kvs {{ $version.Major }}.{{ $version.Minor }}."']
+    resources:
+      requests: { cpu: 100m, memory: 128Mi }
+      limits: { memory: 128Mi }
 containers:
   - name: restart
     image: {{ quote .Values.restartJob.image }}

@@ -11,6 +11,8 @@ metadata:
   # A job can't be changed, so each version has its own name.
   name: {{ $name }}-{{ sha256sum $pod | trunc 6 }}
 spec:
+  # Without Helm the name stays the same for another image, so the old job must be gone by then.
+  ttlSecondsAfterFinished: 600
   template:
     spec:
       {{- $pod | nindent 6 }}
