@@ -20,7 +20,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready; /readyz says why"
           manual: docs/operating/troubleshooting.md#a-node-is-not-ready
-      - alert: KvsRingNotEffective
+      - alert: KvsRingNotHealthy
         expr: 'max by (job) (kvs_ring_state{state="healthy"}) == 0 unless on (job) kvs_ring_writes_blocked == 1'
         for: 1m
         labels: { severity: critical }
