@@ -24,6 +24,8 @@ use crate::{retry, until, until_some, until_true};
 
 /// Enough feeds that each node owns some.
 const FEEDS: u64 = 30;
+/// Syncs cost nothing on a tmpfs.
+const DEFAULT_DURABILITY: &[&str] = &["--durability", "always"];
 
 /// Returns a pseudo-random string that the storage engine can't compress.
 fn incompressible(bytes: usize) -> String {
@@ -36,7 +38,7 @@ fn incompressible(bytes: usize) -> String {
 fn deletions_work_on_a_full_disk() {
     let directory = TempDir::new().unwrap();
     let Some(_disk) = Disk::mount_at(&directory.path().join("n"), 128) else { return };
-    let node = Node::started_in(directory.path(), "n", &[]);
+    let node = Node::started_in(directory.path(), "n", DEFAULT_DURABILITY);
     let mut client = node.client();
     let value = incompressible(48 << 10);
     let mut send = |line: &str| {
@@ -94,7 +96,7 @@ fn reads_and_removals_work_when_all_disks_are_full() {
     let directory = TempDir::new().unwrap();
     let mount = |n| Disk::mount_at(&directory.path().join(format!("n{n}")), 256);
     let Some(disks) = (0..3).map(mount).collect::<Option<Vec<_>>>() else { return };
-    let mut cluster = Cluster::start_in(directory, 3, &[]);
+    let mut cluster = Cluster::start_in(directory, 3, DEFAULT_DURABILITY);
     let addrs = cluster.resp_addrs();
     let mut connection = database(addrs[0]);
     let mut data = vec![
@@ -241,7 +243,7 @@ fn archives_leave_the_space_that_writes_need() {
 fn a_full_node_keeps_its_clients_and_takes_back_their_pops() {
     let directory = TempDir::new().unwrap();
     let Some(_disk) = Disk::mount_at(&directory.path().join("n"), 128) else { return };
-    let node = Node::started_in(directory.path(), "n", &[]);
+    let node = Node::started_in(directory.path(), "n", DEFAULT_DURABILITY);
     let (address, value) = (node.addresses().resp, incompressible(48 << 10));
     let mut client = Client::new(address);
     let mut is_added = |name: &str, key: &str, score: Option<u8>| {
@@ -265,7 +267,7 @@ fn a_full_node_keeps_its_clients_and_takes_back_their_pops() {
 fn a_node_starts_once_there_is_disk_space() {
     let directory = TempDir::new().unwrap();
     let Some(disk) = Disk::mount_at(&directory.path().join("n"), 128) else { return };
-    let mut node = Node::started_in(directory.path(), "n", &[]);
+    let mut node = Node::started_in(directory.path(), "n", DEFAULT_DURABILITY);
     let mut client = node.client();
     client.put("greeting", "hello").ok().unwrap();
     node.terminate();
@@ -285,7 +287,7 @@ fn a_node_starts_once_there_is_disk_space() {
 fn the_cluster_tolerates_one_full_disk() {
     let directory = TempDir::new().unwrap();
     let Some(disk) = Disk::mount_at(&directory.path().join("n2"), 128) else { return };
-    let mut cluster = Cluster::start_in(directory, 3, &[]);
+    let mut cluster = Cluster::start_in(directory, 3, DEFAULT_DURABILITY);
     let mut client = cluster[0].client();
     let before = Written::fill(&mut client, "before", 50, 1000);
 
@@ -323,7 +325,7 @@ fn consensus_resumes_after_all_disks_were_full() {
     let directory = TempDir::new().unwrap();
     let mount = |n| Disk::mount_at(&directory.path().join(format!("n{n}")), 128);
     let Some(disks) = (0..3).map(mount).collect::<Option<Vec<_>>>() else { return };
-    let mut cluster = Cluster::start_in(directory, 3, &[]);
+    let mut cluster = Cluster::start_in(directory, 3, DEFAULT_DURABILITY);
     let resp_addrs = cluster.resp_addrs();
     let leader = |addr| {
         let ring = Client::new(addr).ring().ok()?;
@@ -356,7 +358,7 @@ fn consensus_resumes_after_all_disks_were_full() {
 fn an_owner_with_a_full_disk_hands_over_its_entities() {
     let directory = TempDir::new().unwrap();
     let Some(disk) = Disk::mount_at(&directory.path().join("n2"), 128) else { return };
-    let mut cluster = Cluster::start_in(directory, 3, &[]);
+    let mut cluster = Cluster::start_in(directory, 3, DEFAULT_DURABILITY);
     let resp_addrs = cluster.resp_addrs();
     let mut added: Vec<Vec<(u64, String)>> = vec![vec![]; FEEDS as usize];
     let mut add = |bytes: usize, rounds: usize| {

@@ -38,7 +38,10 @@ fn resume(node: &Node, calls: &[&str]) {
 
 fn three_nodes() -> Cluster {
     let mut cluster = Cluster::stopped(3);
-    cluster.nodes_mut().iter_mut().for_each(|node| prepare(node, 2));
+    for node in cluster.nodes_mut() {
+        node.has_default_durability = true;
+        prepare(node, 2);
+    }
     cluster[0].start();
     let join = ["--join".to_owned(), cluster[0].addresses().rpc.to_string()];
     let others = &mut cluster.nodes_mut()[1..];
