@@ -1,6 +1,6 @@
 //! Dates and times as people and spreadsheets write them, and the ISO 8601 strings that are stored for them.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::Offset;
@@ -9,8 +9,10 @@ use kvs::{Column, DateOrder};
 use crate::parse::is_digits;
 
 pub const ORDERS: [DateOrder; 3] = [DateOrder::Dmy, DateOrder::Mdy, DateOrder::Ymd];
-/// Two-digit years from this one on are in the 20th century, as in POSIX.
-const PIVOT_YEAR: i16 = 69;
+/// The first of the hundred years that two digits stand for by default, as in POSIX.
+pub const FIRST_YEAR: i16 = 1969;
+/// The two-digit years that spreadsheets put in the 20th century, and POSIX in the 21st.
+pub const AMBIGUOUS_YEARS: RangeInclusive<i16> = 30..=68;
 /// The years of a month without a day. With others, `1/4000` is more likely a fraction.
 const MONTH_YEARS: Range<i16> = 1900..2100;
 /// No date is longer.
@@ -41,13 +43,21 @@ pub struct Parsed {
     pub has_offset: bool,
     pub fraction_digits: u8,
     pub has_short_year: bool,
+    /// Whether the year is one of the [`AMBIGUOUS_YEARS`], so that its century is a guess.
+    pub has_ambiguous_year: bool,
     /// Whether the text names a whole month. The date is then its first day.
     pub is_month: bool,
 }
 
-/// Parses a date with an optional time. Without an `order`, all usual orders that fit must give the same date.
+/// Parses a date with an optional time. Without an `order`, all usual orders that fit must give the same date. The year must
+/// not be [ambiguous](AMBIGUOUS_YEARS).
 pub fn parse(text: &str, order: Option<DateOrder>) -> Option<Parsed> {
-    let spelled = Spelled::of(text)?;
+    parse_from(text, order, FIRST_YEAR).filter(|date| !date.has_ambiguous_year)
+}
+
+/// Like [`parse`], but a two-digit year is one of the hundred from `first_year`.
+pub fn parse_from(text: &str, order: Option<DateOrder>, first_year: i16) -> Option<Parsed> {
+    let spelled = Spelled { first_year, ..Spelled::of(text)? };
     if let Some(order) = order {
         return spelled.read(order);
     }
@@ -56,9 +66,14 @@ pub fn parse(text: &str, order: Option<DateOrder>) -> Option<Parsed> {
     readings.all(|other| other == first).then_some(first)
 }
 
+/// Returns whether [`parse`] fails only because the century is ambiguous.
+pub fn lacks_century(text: &str, order: Option<DateOrder>) -> bool {
+    parse_from(text, order, FIRST_YEAR).is_some_and(|date| date.has_ambiguous_year)
+}
+
 /// Returns whether `text` is a date that doesn't start with its year, so that it sorts wrongly as a string.
 pub fn is_local(text: &str) -> bool {
-    let is_date = |order| parse(text, Some(order)).is_some();
+    let is_date = |order| parse_from(text, Some(order), FIRST_YEAR).is_some();
     text.find('-') != Some(4) && (is_date(DateOrder::Dmy) || is_date(DateOrder::Mdy))
 }
 
@@ -106,6 +121,7 @@ pub struct Spelled {
     /// The order, if a month's name or a leading four-digit year decides it.
     order: Option<DateOrder>,
     has_short_year: bool,
+    first_year: i16,
     is_month: bool,
     separator: char,
     clock: Option<Clock>,
@@ -176,6 +192,7 @@ impl Spelled {
             parts,
             order,
             has_short_year: year.len() == 2,
+            first_year: FIRST_YEAR,
             is_month: false,
             separator,
             clock,
@@ -195,6 +212,7 @@ impl Spelled {
             parts: [year, part(month)?, 1],
             order: Some(DateOrder::Ymd),
             has_short_year: false,
+            first_year: FIRST_YEAR,
             is_month: true,
             separator: '-',
             clock: None,
@@ -220,12 +238,14 @@ impl Spelled {
             | (DateOrder::Mdy, [month, day, year])
             | (DateOrder::Ymd, [year, month, day]) => (year, month, day),
         };
-        let century = match self.has_short_year {
-            true if year < PIVOT_YEAR => 2_000,
-            true => 1_900,
-            false => 0,
+        let full_year = match self.has_short_year {
+            true if year >= 100 => return None,
+            true => {
+                self.first_year.checked_add(year.checked_sub(self.first_year)?.rem_euclid(100))?
+            }
+            false => year,
         };
-        let date = Date::new(year + century, month.try_into().ok()?, day.try_into().ok()?).ok()?;
+        let date = Date::new(full_year, month.try_into().ok()?, day.try_into().ok()?).ok()?;
         let local = date.to_datetime(self.clock.map_or(Time::midnight(), |clock| clock.time));
         let offset = self.clock.and_then(|clock| clock.offset);
         Some(Parsed {
@@ -237,6 +257,7 @@ impl Spelled {
             has_offset: offset.is_some(),
             fraction_digits: self.clock.map_or(0, |clock| clock.fraction_digits),
             has_short_year: self.has_short_year,
+            has_ambiguous_year: self.has_short_year && AMBIGUOUS_YEARS.contains(&year),
             is_month: self.is_month,
         })
     }
@@ -335,6 +356,16 @@ mod tests {
         }
         assert_eq!(read("31/12/69").as_deref(), Some("1969-12-31T00:00:00"));
         assert_eq!(parse("1970-01-01 00:00:01.5", None).unwrap().unix_ms(), 1_500);
+    }
+
+    #[test]
+    fn the_first_year_decides_an_ambiguous_century() {
+        assert_eq!(read("31/12/29").as_deref(), Some("2029-12-31T00:00:00"));
+        for text in ["13/07/30", "31/12/68"] {
+            assert!(read(text).is_none() && lacks_century(text, None) && is_local(text), "{text}");
+        }
+        let year = |first_year| parse_from("13/07/30", None, first_year).unwrap().date();
+        assert_eq!([1900, 1930, 1931].map(year), ["1930-07-13", "1930-07-13", "2030-07-13"]);
     }
 
     #[test]

@@ -46,6 +46,9 @@ impl Time {
         };
         match ms {
             Some(ms) => Ok(Self { ms: ms.try_into().ok(), resembles: None }),
+            None if date::lacks_century(trimmed, order) => Err(format!(
+                "invalid time: the century of {trimmed:?} is ambiguous; write it as YYYY-MM-DD"
+            )),
             None if order.is_none() && date::is_local(trimmed) => Err(format!(
                 "invalid time: {trimmed:?} may have the day or the month first; write it as YYYY-MM-DD"
             )),

@@ -119,6 +119,7 @@ pub(crate) fn routes() -> Vec<Route> {
                 Parameter::flag("resume", "resumes an interrupted import although items were removed since"),
                 Parameter::string("totals", "what to do with a row such as a spreadsheet's Total").one_of(&["skip", "keep"]),
                 Parameter::flag("longest_wins", "accepts durations in a ranking whose highest score wins"),
+                Parameter::integer("years_from", "the first of the hundred years that two-digit years stand for, e.g. 1930"),
             ])
             .example_url("/v1/import/scorers?as=leaderboard&member=player&score=goals")
             .example_body("player,goals\nann,3\nbob,5\n")
@@ -256,6 +257,11 @@ fn read_options(parameters: &mut Parameters) -> Result<ReadOptions, String> {
     Ok(ReadOptions {
         types: types.collect::<Result<_, _>>()?,
         date_order: date_order.as_deref().map(columns::date_order).transpose()?,
+        first_year: parameters
+            .take("years_from")
+            .as_deref()
+            .map(columns::first_year)
+            .transpose()?,
         decimal_mark: decimal.as_deref().map(columns::decimal_mark).transpose()?,
         nulls: parameters.take("null").into_iter().collect(),
         records: parameters.take("records"),

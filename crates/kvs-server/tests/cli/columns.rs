@@ -213,3 +213,16 @@ fn an_untyped_table_indexes_lists() {
     assert!(!store.kvs("table put t more.json").err.contains("left out"));
     assert_eq!(keys(&store, "t teams.id=1"), json!([1, 2]));
 }
+
+#[test]
+fn an_ambiguous_century_needs_the_first_year() {
+    let (store, node) = Node::with_client();
+    store.write("born.csv", "id,born\n1,23/10/40\n2,24/06/87\n");
+    store.kvs("table create t --key id --index born").done();
+    store.kvs("table put t born.csv").failed(1, "--years-from").failed(1, "nothing was changed");
+    store.kvs("table put t born.csv --years-from 1930").done();
+    assert_eq!(keys(&store, "t born=1940-10-23"), json!([1]));
+    assert_eq!(keys(&store, "t born=24/06/87"), json!([2]));
+    store.kvs("table query t born=23/10/40").failed(2, "century is ambiguous");
+    assert!(node.redis(r#"TABLE.PUT t 3 '{"born":"30/10/60"}'"#).contains("century"));
+}

@@ -33,7 +33,7 @@ pub(super) struct Evidence {
     dates: [u64; 3],
     pub(super) has_time: bool,
     pub(super) has_offset: bool,
-    pub(super) has_short_year: bool,
+    has_short_year: bool,
     pub(super) has_months: bool,
     pub(super) fraction_digits: u8,
     pub(super) has_identifiers: bool,
@@ -42,6 +42,8 @@ pub(super) struct Evidence {
     /// The first value whose meaning depends on the decimal mark, and on the date order.
     pub(super) ambiguous_number: Option<String>,
     pub(super) ambiguous_date: Option<String>,
+    /// For each of the [`ORDERS`]: the first date whose century is ambiguous.
+    ambiguous_years: [Option<String>; 3],
     /// The first value that can only be a string.
     pub(super) first_string: Option<(Position, String)>,
 }
@@ -112,6 +114,11 @@ impl Evidence {
         for (count, reading) in self.dates.iter_mut().zip(&readings) {
             *count += u64::from(reading.is_some());
         }
+        for (found, reading) in self.ambiguous_years.iter_mut().zip(&readings) {
+            if reading.is_some_and(|date| date.has_ambiguous_year) {
+                found.get_or_insert_with(|| example(text));
+            }
+        }
         if readings.iter().flatten().any(|other| other != first) {
             self.ambiguous_date.get_or_insert_with(|| example(text));
         }
@@ -121,6 +128,27 @@ impl Evidence {
         self.has_months |= first.is_month;
         self.fraction_digits = self.fraction_digits.max(first.fraction_digits);
         true
+    }
+
+    /// Checks that the user's `first_year`, or else the dates in this `order`, decide each century. Returns a note on two-digit years.
+    pub(super) fn check_years(
+        &self,
+        name: &str,
+        order: Option<DateOrder>,
+        first_year: Option<i16>,
+    ) -> Result<Option<String>, String> {
+        let years = ORDERS.iter().zip(&self.ambiguous_years);
+        let mut years = years.filter(|(it, _)| order.is_none_or(|order| order == **it));
+        match (first_year, years.find_map(|(_, text)| text.as_deref())) {
+            (Some(_), _) => Ok(None),
+            (None, Some(text)) => Err(format!(
+                "the century of {text:?} in {name} is ambiguous; decide with --years-from 1930 (1930 to 2029), \
+                 or with another first year"
+            )),
+            (None, None) => Ok(self
+                .has_short_year
+                .then(|| format!("{name} has two-digit years, which are read as 1969 to 2029"))),
+        }
     }
 
     /// Returns the decimal marks under which the most values are numbers.

@@ -94,6 +94,12 @@ pub fn date_order(text: &str) -> Result<DateOrder, String> {
     }
 }
 
+/// Parses the first of the hundred years that two-digit years stand for.
+pub fn first_year(text: &str) -> Result<i16, String> {
+    let year = text.parse().ok().filter(|year| (1_000..=9_900).contains(year));
+    year.ok_or_else(|| format!("{text:?} is not a year with four digits, such as 1930"))
+}
+
 /// Parses a decimal mark or its name.
 pub fn decimal_mark(text: &str) -> Result<DecimalMark, String> {
     match text {
@@ -105,6 +111,11 @@ pub fn decimal_mark(text: &str) -> Result<DecimalMark, String> {
 
 /// Converts a value to the column's type. Returns `null` for a missing value, and `None` if the value doesn't fit.
 pub fn convert(column: &Column, value: &Value) -> Option<Value> {
+    convert_from(column, value, None)
+}
+
+/// Like [`convert`], but two-digit years are among the hundred from `first_year`, if it is given.
+fn convert_from(column: &Column, value: &Value, first_year: Option<i16>) -> Option<Value> {
     match (column.kind, value) {
         (_, Value::Null | Value::Array(_) | Value::Object(_))
         | (ColumnType::String, Value::String(_))
@@ -114,12 +125,12 @@ pub fn convert(column: &Column, value: &Value) -> Option<Value> {
             number::as_integer(number).map(Value::Number)
         }
         (_, Value::String(text)) if is_marker(text) => Some(Value::Null),
-        (_, Value::String(text)) => parse(column, text.trim()),
-        (_, value) => parse(column, &value.to_string()),
+        (_, Value::String(text)) => parse(column, text.trim(), first_year),
+        (_, value) => parse(column, &value.to_string(), first_year),
     }
 }
 
-fn parse(column: &Column, text: &str) -> Option<Value> {
+fn parse(column: &Column, text: &str, first_year: Option<i16>) -> Option<Value> {
     let number = || {
         let number = number::parse(text, column.decimal_mark.unwrap_or(DecimalMark::Point));
         match column.is_declared {
@@ -127,7 +138,10 @@ fn parse(column: &Column, text: &str) -> Option<Value> {
             false => number.filter(|_| !number::is_identifier(text)),
         }
     };
-    let date = || date::parse(text, column.date_order);
+    let date = || match first_year {
+        Some(first_year) => date::parse_from(text, column.date_order, first_year),
+        None => date::parse(text, column.date_order),
+    };
     Some(match column.kind {
         ColumnType::Integer => number::as_integer(&number()?)?.into(),
         ColumnType::Number => number()?.into(),

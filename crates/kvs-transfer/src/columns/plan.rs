@@ -15,7 +15,7 @@ use super::duration::{self, DurationUnits};
 use super::evidence::Evidence;
 use super::skip_rule::SkipRule;
 use super::untyped::Untyped;
-use super::{convert, described, example, is_declared_numeric, is_marker, number, visit};
+use super::{convert_from, described, example, is_declared_numeric, is_marker, number, visit};
 use crate::invalid::InvalidRow;
 use crate::records::{Position, Record, TotalRows};
 
@@ -29,6 +29,8 @@ pub struct ReadOptions {
     pub types: BTreeMap<String, Column>,
     /// The order of day, month and year, for dates that allow several.
     pub date_order: Option<DateOrder>,
+    /// The first of the hundred years that two-digit years stand for.
+    pub first_year: Option<i16>,
     /// Whether numbers have a decimal point or a decimal comma.
     pub decimal_mark: Option<DecimalMark>,
     /// Further markers for a missing value, in columns of any type.
@@ -92,6 +94,7 @@ impl Survey {
             nested,
             durations: BTreeSet::new(),
             units: None,
+            first_year: options.first_year,
             scores: known
                 .scores
                 .iter()
@@ -294,9 +297,7 @@ impl Survey {
         }
         if column.kind.is_temporal() {
             column.date_order = self.date_order(name, evidence, file, notes)?;
-            if evidence.has_short_year {
-                notes.push(format!("{name} has two-digit years, which are read as 1969 to 2068"));
-            }
+            notes.extend(evidence.check_years(name, column.date_order, self.options.first_year)?);
             if evidence.has_months {
                 notes.push(format!("{name} has months, which are stored as their first day"));
             }
@@ -471,6 +472,7 @@ pub struct Plan {
     /// The columns whose durations become seconds.
     durations: BTreeSet<String>,
     units: Option<DurationUnits>,
+    first_year: Option<i16>,
     /// The scores without a declared type. They have no misfits, because a ranking may accept more, such as `inf`.
     scores: BTreeSet<String>,
     untyped: Option<Untyped>,
@@ -517,7 +519,7 @@ impl Plan {
             }
             match (self.types.get(name), &self.untyped) {
                 (Some(column), _) if column.kind == ColumnType::String && value.is_string() => {}
-                (Some(column), _) => match convert(column, value) {
+                (Some(column), _) => match convert_from(column, value, self.first_year) {
                     Some(converted) => *value = converted,
                     None if self.scores.contains(name) => {}
                     None => {

@@ -181,6 +181,14 @@ pub fn record(columns: &Columns, text: String) -> Result<String, String> {
             match convert(column, value) {
                 _ if is_long && column.kind.is_numeric() => {}
                 Some(converted) if converted != *value => (*value, is_changed) = (converted, true),
+                None if column.kind.is_temporal()
+                    && value
+                        .as_str()
+                        .is_some_and(|it| date::lacks_century(it, column.date_order)) =>
+                {
+                    problem =
+                        Some(format!("the century of {name} is ambiguous; write it as YYYY-MM-DD"))
+                }
                 None if column.is_declared => {
                     problem = Some(format!("{name} must be {}", described(column.kind)))
                 }
@@ -313,13 +321,16 @@ impl Field<'_> {
         let words = words.map(|word| word.filter(is_date));
         let Some(first) = words.into_iter().flatten().next() else { return Ok([None, None]) };
         let read = |word: &str, at: usize| match self.column.date_order {
-            Some(order) => date::parse(word, Some(order)),
+            Some(order) => date::parse_from(word, Some(order), date::FIRST_YEAR),
             None => *Spelled::of(word)?.readings().get(at)?,
         };
         let readings = (0..ORDERS.len()).map(|at| words.map(|word| read(word?, at)));
         let mut readings = readings
             .filter(|dates| dates.map(|date| date.is_some()) == words.map(|word| word.is_some()));
         match readings.next() {
+            Some(dates) if dates.iter().flatten().any(|date| date.has_ambiguous_year) => Err(
+                format!("the century is ambiguous for {}; write dates as YYYY-MM-DD", self.name),
+            ),
             Some(dates) if readings.all(|other| other == dates) => Ok(dates),
             Some(_) => Err(format!(
                 "{first:?} is ambiguous for {}; write the date as YYYY-MM-DD",

@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 
 use kvs::{Column, ColumnType};
-use kvs_frontend::parse::date::ORDERS;
+use kvs_frontend::parse::date::{FIRST_YEAR, ORDERS};
 use serde_json::{Map, Value};
 
 use super::duration_evidence::is_time;
 use super::number::MARKS;
 use super::plan::{Known, ReadOptions, is_null};
-use super::{convert, is_marker, visit};
+use super::{convert_from, is_marker, visit};
 
 /// What a row needs in order to be imported.
 pub(super) struct SkipRule {
@@ -72,7 +72,7 @@ fn may_fit(mut column: Column, value: &Value) -> bool {
     for mark in MARKS {
         for order in ORDERS {
             (column.decimal_mark, column.date_order) = (Some(mark), Some(order));
-            if convert(&column, value).is_some() {
+            if convert_from(&column, value, Some(FIRST_YEAR)).is_some() {
                 return true;
             }
         }

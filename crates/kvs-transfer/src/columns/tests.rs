@@ -79,6 +79,7 @@ fn a_value_with_two_readings_stops_the_import() {
         ("12,500", "--decimal point (12500) or --decimal comma (12.5)"),
         ("12.500", "--decimal point (12.5) or --decimal comma (12500)"),
         ("02/09/2021", "--date-order"),
+        ("14/08/55", "--years-from"),
     ] {
         let mut survey = Survey::new(Known::default(), ReadOptions::default(), CSV);
         let fields = Map::from_iter([("x".to_owned(), json!(text))]);

@@ -24,6 +24,9 @@ pub(crate) struct ReadArgs {
     /// How to read a date such as 01/02/03: dmy, mdy or ymd [default: what the file shows]
     #[arg(long, value_name = "ORDER", value_parser = columns::date_order)]
     date_order: Option<DateOrder>,
+    /// Read two-digit years as this year or one of the next 99, e.g. 1930 [default: 00 to 29 and 69 to 99 need no flag]
+    #[arg(long, value_name = "YEAR", value_parser = columns::first_year)]
+    years_from: Option<i16>,
     /// The decimal mark: point (1,234.5) or comma (1.234,5) [default: what the file shows]
     #[arg(long, value_name = "MARK", value_parser = columns::decimal_mark)]
     decimal: Option<DecimalMark>,
@@ -50,6 +53,7 @@ impl From<ReadArgs> for (ReadOptions, RowOptions) {
         let ReadArgs {
             types,
             date_order,
+            years_from,
             decimal,
             durations,
             skip_invalid,
@@ -60,6 +64,7 @@ impl From<ReadArgs> for (ReadOptions, RowOptions) {
         let types = types.types.into_iter().collect();
         let mut rows = RowOptions::default();
         (rows.durations, rows.skip_invalid, rows.totals) = (durations, skip_invalid, totals);
-        (ReadOptions { types, date_order, decimal_mark: decimal, nulls, records }, rows)
+        let (first_year, decimal_mark) = (years_from, decimal);
+        (ReadOptions { types, date_order, first_year, decimal_mark, nulls, records }, rows)
     }
 }

@@ -1,6 +1,7 @@
 //! Parses the date formats found in data files.
 
 use kvs_demo::season::{Date, with_century};
+use kvs_frontend::parse::date::AMBIGUOUS_YEARS;
 
 /// Whether the day or the month comes first in dates such as 01/02/2020.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +61,11 @@ pub(super) fn read(text: &str, order: Order) -> Result<Date, String> {
     if separator == '-' && third < 100 {
         return Err(wrong());
     }
+    if AMBIGUOUS_YEARS.contains(&third.cast_signed()) {
+        return Err(format!(
+            "the century of {text:?} is ambiguous; write the year with four digits"
+        ));
+    }
     let year = if third < 100 { with_century(third) } else { third };
     let [day_first, month_first] = [date(year, second, first), date(year, first, second)];
     let found = match order {
@@ -101,6 +107,7 @@ mod tests {
         }
         assert_eq!(read("05/02/2016", Order::Month).unwrap().to_string(), "2016-05-02");
         assert_eq!(read("05/05/95", Order::Unknown).unwrap().to_string(), "1995-05-05");
+        assert!(read("05/05/55", Order::Unknown).unwrap_err().contains("century"));
         for text in [
             "",
             "2016",
