@@ -55,6 +55,7 @@ impl Documents {
         options: ReadOptions,
         rows: RowOptions,
     ) -> Result<Self> {
+        source.check_encoding(options.is_windows_1252)?;
         let (name, key) = (source.name().to_owned(), known.key.clone());
         let refused = |problem| Failure::Refused(format!("{name}: {problem}"));
         let spec = Keyed::new(&key).at(options.records.clone());

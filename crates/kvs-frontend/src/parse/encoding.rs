@@ -1,11 +1,16 @@
 //! Detects and decodes the text encoding of input files.
 
 use std::borrow::Cow;
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, Read, Write};
 
 pub const UTF_8_BOM: &[u8] = b"\xEF\xBB\xBF";
 /// The number of bytes of a data file that are decoded at a time. It is even, for UTF-16.
 const CHUNK_BYTES: u64 = 64 << 10;
+/// The characters beyond ASCII that have the same byte in the Western, Central European, Turkish and Baltic code pages of Windows.
+/// `\u{80}` stands for `€`. Dashes and curly quotes are left out, because they are letters in Mac OS Roman.
+const SHARED_CHARACTERS: &str = "\u{80}\u{a0}¤¦§©«¬\u{ad}®°±´µ¶·»ÄÉÓÖ×Üßäéóö÷ü";
+/// The length of the word that an error quotes.
+const WORD_BYTES_MAX: usize = 40;
 
 /// Reads a UTF-16 code unit in one of the two byte orders.
 type Unit = fn([u8; 2]) -> u16;
@@ -130,6 +135,28 @@ impl Encoding {
     }
 }
 
+/// Finds the first word that Windows-1252 and another code page read differently. Returns its line, and the word in Windows-1252.
+pub fn ambiguous_word(input: impl BufRead) -> io::Result<Option<(u64, String)>> {
+    let (mut line, mut previous, mut word, mut is_ambiguous) = (1, 0, Vec::new(), false);
+    for byte in input.bytes() {
+        let byte = byte?;
+        let is_separator = byte.is_ascii() && !byte.is_ascii_alphanumeric();
+        if is_separator || word.len() == WORD_BYTES_MAX {
+            if is_ambiguous {
+                break;
+            }
+            word.clear();
+        }
+        if !is_separator {
+            word.push(byte);
+            is_ambiguous |= !byte.is_ascii() && !SHARED_CHARACTERS.contains(char::from(byte));
+        }
+        line += u64::from(byte == b'\r' || byte == b'\n' && previous != b'\r');
+        previous = byte;
+    }
+    Ok(is_ambiguous.then(|| (line, windows_1252(&word).unwrap_or_default())))
+}
+
 fn invalid(found: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the file is {found}"))
 }
@@ -204,6 +231,15 @@ mod tests {
             Encoding::of(&bytes[..]).unwrap().convert(&bytes[..], &mut read).unwrap();
             assert!(read == text.as_bytes());
         }
+    }
+
+    #[test]
+    fn only_letters_that_differ_between_code_pages_are_ambiguous() {
+        let word = |bytes: &[u8]| ambiguous_word(bytes).unwrap();
+        assert_eq!(word(b"Jos\xe9,M\xfcller,5 \x80\n"), None);
+        // Łukasz in Windows-1250, and Martínez in Mac OS Roman.
+        assert_eq!(word(b"Jos\xe9\r\n7,\xa3ukasz,9"), Some((2, "£ukasz".to_owned())));
+        assert_eq!(word(b"a\rb\rMart\x92nez"), Some((3, "Mart’nez".to_owned())));
     }
 
     #[test]

@@ -120,6 +120,7 @@ pub(crate) fn routes() -> Vec<Route> {
                 Parameter::string("totals", "what to do with a row such as a spreadsheet's Total").one_of(&["skip", "keep"]),
                 Parameter::flag("longest_wins", "accepts durations in a ranking whose highest score wins"),
                 Parameter::integer("years_from", "the first of the hundred years that two-digit years stand for, e.g. 1930"),
+                Parameter::string("encoding", "the encoding of a body that isn't UTF-8 or UTF-16").one_of(&["windows-1252"]),
             ])
             .example_url("/v1/import/scorers?as=leaderboard&member=player&score=goals")
             .example_body("player,goals\nann,3\nbob,5\n")
@@ -265,6 +266,12 @@ fn read_options(parameters: &mut Parameters) -> Result<ReadOptions, String> {
         decimal_mark: decimal.as_deref().map(columns::decimal_mark).transpose()?,
         nulls: parameters.take("null").into_iter().collect(),
         records: parameters.take("records"),
+        is_windows_1252: parameters
+            .take("encoding")
+            .as_deref()
+            .map(columns::encoding)
+            .transpose()?
+            .is_some(),
     })
 }
 

@@ -225,3 +225,19 @@ fn an_error_page_does_not_replace_the_documents_of_an_index() {
         .kvs("index put i page.csv --key member --replace")
         .failed(1, "no line has the columns member");
 }
+
+#[test]
+fn letters_that_depend_on_the_code_page_need_the_encoding() {
+    let store = Store::new();
+    store.write("plain.csv", b"member,score\nJos\xe9,1\n");
+    store.write("p.csv", b"member,score\nJos\xe9,1\nN\xfa\xf1ez,2\n");
+    store.kvs("table create t --key member").done();
+    for (command, name) in [("import z FILE --as zset", "z"), ("table put t FILE", "t")] {
+        store.kvs(&command.replace("FILE", "plain.csv")).done();
+        let command = command.replace("FILE", "p.csv");
+        store.kvs(&command).failed(1, "line 3").failed(1, "--encoding windows-1252");
+        store.kvs(&format!("{command} --encoding windows-1250")).failed(2, "UTF-8");
+        store.kvs(&format!("{command} --encoding windows-1252")).done();
+        assert_eq!(store.kvs(&format!("export {name} --bare")).json()[1]["member"], "Núñez");
+    }
+}

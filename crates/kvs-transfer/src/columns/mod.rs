@@ -100,6 +100,16 @@ pub fn first_year(text: &str) -> Result<i16, String> {
     year.ok_or_else(|| format!("{text:?} is not a year with four digits, such as 1930"))
 }
 
+/// Parses the name of an encoding. Unicode is detected, so the only choice is Windows-1252.
+pub fn encoding(text: &str) -> Result<&'static str, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "windows-1252" | "cp1252" | "iso-8859-1" | "latin1" => Ok("windows-1252"),
+        _ => Err(format!(
+            "the only encoding to choose is windows-1252, not {text:?}; UTF-8 and UTF-16 are detected, so convert other files to UTF-8"
+        )),
+    }
+}
+
 /// Parses a decimal mark or its name.
 pub fn decimal_mark(text: &str) -> Result<DecimalMark, String> {
     match text {

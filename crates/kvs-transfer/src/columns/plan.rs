@@ -37,6 +37,8 @@ pub struct ReadOptions {
     pub nulls: Vec<String>,
     /// The dotted path of the records within a JSON object.
     pub records: Option<String>,
+    /// Whether a file that isn't UTF-8 or UTF-16 is known to be in Windows-1252.
+    pub is_windows_1252: bool,
 }
 
 /// The user's choices on rows that would otherwise stop an import.

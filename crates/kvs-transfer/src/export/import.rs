@@ -117,10 +117,12 @@ pub async fn import(
     options: ImportOptions,
     progress: Progress,
 ) -> Result<Imported> {
+    source.check_encoding(options.read.is_windows_1252)?;
     let mut input = blocking(move || Input::open(source)).await?;
     let data_type = types::for_import(kvs, name, &input, &options).await?;
-    let has_choices =
-        options.read != ReadOptions::default() || options.rows != RowOptions::default();
+    let only_encoding =
+        ReadOptions { is_windows_1252: options.read.is_windows_1252, ..ReadOptions::default() };
+    let has_choices = options.read != only_encoding || options.rows != RowOptions::default();
     if input.description.is_some() && has_choices {
         let note = "the file is an export, so the options for types, notations and invalid rows were ignored";
         input.notes.push(note.to_owned());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kvs::ReserveGuard;
 use kvs_frontend::error::{Failure, Result};
-use kvs_frontend::parse::encoding::{Encoding, UTF_8_BOM};
+use kvs_frontend::parse::encoding::{Encoding, UTF_8_BOM, ambiguous_word};
 use parking_lot::Mutex;
 use tempfile::SpooledTempFile;
 
@@ -33,6 +33,8 @@ pub struct Source {
     start: u64,
     end: u64,
     is_windows_1252: bool,
+    /// The first word that another code page would read differently, with its line.
+    ambiguous_word: Option<(u64, String)>,
     progress: Progress,
 }
 
@@ -84,10 +86,12 @@ impl Source {
 
     fn decoded(mut self, guard: Option<ReserveGuard>) -> io::Result<Self> {
         let encoding = Encoding::of(self.reader())?;
+        let is_windows_1252 = matches!(encoding, Encoding::Windows1252);
+        let word = if is_windows_1252 { ambiguous_word(self.reader())? } else { None };
         if !matches!(encoding, Encoding::Utf8) {
             self = self.rewritten(guard, |mut copy| encoding.convert(self.reader(), &mut copy))?;
         }
-        self.is_windows_1252 = matches!(encoding, Encoding::Windows1252);
+        (self.is_windows_1252, self.ambiguous_word) = (is_windows_1252, word);
         if self.start(UTF_8_BOM.len() as u64).as_bytes() == UTF_8_BOM {
             self.start = UTF_8_BOM.len() as u64;
         }
@@ -117,6 +121,7 @@ impl Source {
             end: data.seek(SeekFrom::End(0))?,
             data: Arc::new(Mutex::new(data)),
             is_windows_1252: false,
+            ambiguous_word: None,
             progress: Progress::default(),
         })
     }
@@ -131,7 +136,19 @@ impl Source {
         &self.name
     }
 
-    /// Returns a note for the user if the encoding had to be guessed.
+    /// Fails if the text depends on a code page, unless the user has said that it `is_windows_1252`.
+    pub(crate) fn check_encoding(&self, is_windows_1252: bool) -> Result {
+        match self.ambiguous_word.as_ref().filter(|_| !is_windows_1252) {
+            Some((line, word)) => Err(Failure::Refused(format!(
+                "{}: line {line}: the file is not UTF-8; if {word:?} is spelled correctly, pass --encoding windows-1252, \
+                 and otherwise save the file as UTF-8; nothing was changed",
+                self.name
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns a note for the user if the file isn't Unicode.
     pub fn note(&self) -> Option<String> {
         let note = "the file is not UTF-8, so it was read as Windows-1252";
         self.is_windows_1252.then(|| note.to_owned())

@@ -46,6 +46,9 @@ pub(crate) struct ReadArgs {
     /// key fields]
     #[arg(long, value_name = "PATH")]
     records: Option<String>,
+    /// The encoding of a file that isn't UTF-8 or UTF-16: windows-1252
+    #[arg(long, value_name = "NAME", value_parser = columns::encoding)]
+    encoding: Option<&'static str>,
 }
 
 impl From<ReadArgs> for (ReadOptions, RowOptions) {
@@ -60,11 +63,23 @@ impl From<ReadArgs> for (ReadOptions, RowOptions) {
             totals,
             nulls,
             records,
+            encoding,
         } = args;
         let types = types.types.into_iter().collect();
         let mut rows = RowOptions::default();
         (rows.durations, rows.skip_invalid, rows.totals) = (durations, skip_invalid, totals);
-        let (first_year, decimal_mark) = (years_from, decimal);
-        (ReadOptions { types, date_order, first_year, decimal_mark, nulls, records }, rows)
+        let (first_year, decimal_mark, is_windows_1252) = (years_from, decimal, encoding.is_some());
+        (
+            ReadOptions {
+                types,
+                date_order,
+                first_year,
+                decimal_mark,
+                nulls,
+                records,
+                is_windows_1252,
+            },
+            rows,
+        )
     }
 }

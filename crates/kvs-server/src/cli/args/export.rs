@@ -47,7 +47,7 @@ pub(crate) struct ExportArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("of_records").multiple(true).requires("path").args([
     "kind", "member", "score", "key", "value", "time", "tier", "append", "mode", "again", "resume",
-    "allow_future", "longest_wins", "totals", "years_from",
+    "allow_future", "longest_wins", "totals", "years_from", "encoding",
     "types", "date_order", "decimal", "durations", "skip_invalid", "nulls", "records",
 ]))]
 pub(crate) struct ImportArgs {
