@@ -226,3 +226,14 @@ fn an_ambiguous_century_needs_the_first_year() {
     store.kvs("table query t born=23/10/40").failed(2, "century is ambiguous");
     assert!(node.redis(r#"TABLE.PUT t 3 '{"born":"30/10/60"}'"#).contains("century"));
 }
+
+#[test]
+fn an_untyped_table_takes_no_column_of_numbers_and_strings() {
+    let (store, node) = Node::with_client();
+    store.kvs("table create t --key id --index zip").done();
+    node.redis(r#"TABLE.PUT t 1 '{"zip":"94110"}'"#);
+    store.write("zips.csv", "id,zip\n1,02134\nb,10001\n");
+    store.kvs("table put t zips.csv").failed(1, "zip mixes numbers and strings");
+    store.kvs("table put t zips.csv --type zip=string").done();
+    assert_eq!(keys(&store, "t zip=0..9"), json!([1, "b"]));
+}

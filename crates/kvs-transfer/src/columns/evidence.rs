@@ -40,7 +40,7 @@ pub(super) struct Evidence {
     pub(super) durations: DurationEvidence,
     versions: Versions,
     /// The first value whose meaning depends on the decimal mark, and on the date order.
-    pub(super) ambiguous_number: Option<String>,
+    ambiguous_number: Option<String>,
     pub(super) ambiguous_date: Option<String>,
     /// For each of the [`ORDERS`]: the first date whose century is ambiguous.
     ambiguous_years: [Option<String>; 3],
@@ -130,6 +130,17 @@ impl Evidence {
         true
     }
 
+    /// Fails if a number has two readings, and nothing has decided on the decimal `mark`.
+    pub(super) fn check_mark(&self, name: &str, mark: Option<DecimalMark>) -> Result<(), String> {
+        let (Some(text), None) = (self.ambiguous_number.as_deref(), mark) else { return Ok(()) };
+        let read = |mark| number::parse(text, mark).map(|it| it.to_string()).unwrap_or_default();
+        Err(format!(
+            "{text:?} in {name} is ambiguous; decide with --decimal point ({}) or --decimal comma ({})",
+            read(DecimalMark::Point),
+            read(DecimalMark::Comma)
+        ))
+    }
+
     /// Checks that the user's `first_year`, or else the dates in this `order`, decide each century. Returns a note on two-digit years.
     pub(super) fn check_years(
         &self,
@@ -189,14 +200,19 @@ impl Evidence {
 
     /// Returns the type other than string that the most values have, and their number.
     pub(super) fn likeliest(&self, mark: DecimalMark) -> (ColumnType, u64) {
-        let [by_point, by_comma] = self.numbers;
-        let numbers = if mark == DecimalMark::Point { by_point } else { by_comma };
+        let numbers = self.numbers(mark);
         let number =
             if self.has_fractions(mark) { ColumnType::Number } else { ColumnType::Integer };
         let date = if self.has_time { ColumnType::DateTime } else { ColumnType::Date };
         let dates = self.dates.into_iter().max().unwrap_or_default();
         let others = [(date, dates), (ColumnType::Boolean, self.booleans)];
         others.into_iter().fold((number, numbers), |best, it| if it.1 > best.1 { it } else { best })
+    }
+
+    /// Returns how many values are numbers with this decimal mark.
+    pub(super) fn numbers(&self, mark: DecimalMark) -> u64 {
+        let [by_point, by_comma] = self.numbers;
+        if mark == DecimalMark::Point { by_point } else { by_comma }
     }
 
     pub(super) fn has_fractions(&self, mark: DecimalMark) -> bool {

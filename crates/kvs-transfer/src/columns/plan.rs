@@ -15,7 +15,7 @@ use super::duration::{self, DurationUnits};
 use super::evidence::Evidence;
 use super::skip_rule::SkipRule;
 use super::untyped::Untyped;
-use super::{convert_from, described, example, is_declared_numeric, is_marker, number, visit};
+use super::{convert_from, described, example, is_declared_numeric, is_marker, visit};
 use crate::invalid::InvalidRow;
 use crate::records::{Position, Record, TotalRows};
 
@@ -62,7 +62,7 @@ pub struct Known {
     pub indexed: BTreeSet<String>,
     /// The columns of a score, which are numeric whatever the file holds.
     pub scores: Vec<String>,
-    /// Whether columns without a known type are read cell by cell, instead of getting a type.
+    /// Whether columns without a known type get none, because the stored records have none.
     pub is_untyped: bool,
     /// Whether stored records fix the format of date-times.
     pub has_records: bool,
@@ -75,6 +75,7 @@ pub struct Survey {
     options: ReadOptions,
     /// The decimal mark of numbers that nothing else decides.
     usual_mark: DecimalMark,
+    delimiter: Option<u8>,
     evidence: BTreeMap<String, Evidence>,
     /// `None` unless invalid rows are skipped.
     skip_rule: Option<SkipRule>,
@@ -92,7 +93,7 @@ impl Survey {
         let plan = Plan {
             types: BTreeMap::new(),
             empty: BTreeSet::new(),
-            untyped: delimiter.filter(|_| known.is_untyped).map(Untyped::new),
+            untyped: BTreeMap::new(),
             nested,
             durations: BTreeSet::new(),
             units: None,
@@ -114,6 +115,7 @@ impl Survey {
             known,
             options,
             usual_mark,
+            delimiter,
             evidence: BTreeMap::new(),
             skip_rule: None,
             skipped: BTreeMap::new(),
@@ -139,7 +141,7 @@ impl Survey {
     }
 
     fn add_values(&mut self, Record { position, mut fields }: Record, is_skipped: bool) {
-        let Self { plan: Plan { nested, nulls, untyped, .. }, known, options, .. } = self;
+        let Self { plan: Plan { nested, nulls, .. }, known, .. } = self;
         let evidence = if is_skipped { &mut self.skipped } else { &mut self.evidence };
         each_value(&mut fields, nested, |name, value| {
             if value.as_str().is_some_and(|text| is_null(nulls, text)) {
@@ -147,13 +149,6 @@ impl Survey {
             }
             if let Some(evidence) = evidence.get_mut(name) {
                 evidence.add(position, value);
-            } else if known.is_untyped
-                && !known.types.contains_key(name)
-                && !options.types.contains_key(name)
-            {
-                if let (Some(untyped), Some(text)) = (untyped.as_mut(), value.as_str()) {
-                    untyped.add(position, name, text);
-                }
             } else if evidence.len() < INFERRED_MAX || known.scores.iter().any(|it| it == name) {
                 evidence.entry(name.to_owned()).or_default().add(position, value);
             }
@@ -190,6 +185,13 @@ impl Survey {
         let (mut inferred, mut warnings) = (Vec::new(), Vec::new());
         for (name, evidence) in &self.evidence {
             let known = self.known.types.get(name).map(|column| column.kind);
+            if self.known.is_untyped && known.is_none() && !self.options.types.contains_key(name) {
+                if self.plan.is_csv {
+                    let untyped = self.decide_untyped(name, evidence, &file)?;
+                    self.plan.untyped.insert(name.clone(), untyped);
+                }
+                continue;
+            }
             match self.decide(name, evidence, &file, &mut warnings)? {
                 Some(column) => {
                     inferred.extend(
@@ -228,7 +230,6 @@ impl Survey {
             (!inferred.is_empty()).then(|| format!("column types: {}", inferred.join(", "))),
         );
         notes.append(&mut warnings);
-        notes.extend(self.plan.untyped.iter().flat_map(Untyped::notes));
         Ok(self.plan)
     }
 
@@ -236,6 +237,22 @@ impl Survey {
     fn notation(&self) -> Notation {
         let (imported, skipped) = (Notation::of(&self.evidence), Notation::of(&self.skipped));
         Notation { mark: imported.mark.or(skipped.mark), order: imported.order.or(skipped.order) }
+    }
+
+    fn decide_untyped(
+        &self,
+        name: &str,
+        evidence: &Evidence,
+        file: &Notation,
+    ) -> Result<Untyped, String> {
+        let mark = self.options.decimal_mark.or(pick(&evidence.marks(), [file.mark, None]));
+        if !self.is_key(name) {
+            return Untyped::of(name, evidence, mark, self.usual_mark);
+        }
+        let is_comma = mark.unwrap_or(self.usual_mark) == DecimalMark::Comma;
+        Ok(Untyped::Key {
+            has_decimal_comma: is_comma && matches!(self.delimiter, Some(b';' | b'\t')),
+        })
     }
 
     /// Returns a column's type and notation, or `None` if it has no values to type.
@@ -288,14 +305,7 @@ impl Survey {
         }
         if column.kind.is_numeric() {
             column.decimal_mark = mark;
-            if let Some(text) = evidence.ambiguous_number.as_deref().filter(|_| mark.is_none()) {
-                let read = |mark| number::parse(text, mark).map(|it| it.to_string());
-                return Err(format!(
-                    "{text:?} in {name} is ambiguous; decide with --decimal point ({}) or --decimal comma ({})",
-                    read(DecimalMark::Point).unwrap_or_default(),
-                    read(DecimalMark::Comma).unwrap_or_default()
-                ));
-            }
+            evidence.check_mark(name, mark)?;
         }
         if column.kind.is_temporal() {
             column.date_order = self.date_order(name, evidence, file, notes)?;
@@ -477,7 +487,8 @@ pub struct Plan {
     first_year: Option<i16>,
     /// The scores without a declared type. They have no misfits, because a ranking may accept more, such as `inf`.
     scores: BTreeSet<String>,
-    untyped: Option<Untyped>,
+    /// The CSV columns that get no type.
+    untyped: BTreeMap<String, Untyped>,
     /// The dotted names of the nested fields that get a type.
     nested: BTreeSet<String>,
     nulls: Vec<String>,
@@ -519,7 +530,7 @@ impl Plan {
                     *value = seconds.into();
                 }
             }
-            match (self.types.get(name), &self.untyped) {
+            match (self.types.get(name), self.untyped.get(name)) {
                 (Some(column), _) if column.kind == ColumnType::String && value.is_string() => {}
                 (Some(column), _) => match convert_from(column, value, self.first_year) {
                     Some(converted) => *value = converted,
@@ -535,7 +546,7 @@ impl Plan {
                         });
                     }
                 },
-                (None, Some(untyped)) => untyped.convert(name, value),
+                (None, Some(untyped)) => untyped.convert(value),
                 (None, None) => {}
             }
         });

@@ -29,6 +29,16 @@ pub(super) fn convert_column(
     (converted.collect(), notes)
 }
 
+/// Returns why the import of a CSV column `x` stops.
+pub(super) fn problem(known: Known, cells: &[&str]) -> String {
+    let mut survey = Survey::new(known, ReadOptions::default(), CSV);
+    for (line, text) in (2..).zip(cells) {
+        let fields = Map::from_iter([("x".to_owned(), json!(text))]);
+        survey.add(Record { position: Position::Line(line), fields });
+    }
+    survey.finish(&mut Vec::new()).err().unwrap()
+}
+
 /// Checks the converted values, and that the notes contain `note`.
 #[track_caller]
 fn check(known: Known, options: ReadOptions, delimiter: Option<u8>, case: (Value, Value, &str)) {
@@ -81,10 +91,7 @@ fn a_value_with_two_readings_stops_the_import() {
         ("02/09/2021", "--date-order"),
         ("14/08/55", "--years-from"),
     ] {
-        let mut survey = Survey::new(Known::default(), ReadOptions::default(), CSV);
-        let fields = Map::from_iter([("x".to_owned(), json!(text))]);
-        survey.add(Record { position: Position::Line(2), fields });
-        let problem = survey.finish(&mut Vec::new()).err().unwrap();
+        let problem = problem(Known::default(), &[text]);
         assert!(problem.contains(advice), "{problem}");
     }
 }
