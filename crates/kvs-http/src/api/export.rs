@@ -116,7 +116,7 @@ pub(crate) fn routes() -> Vec<Route> {
                 Parameter::string("period", "with `replace`: a period of a board, open or closed; default: the first declared"),
                 Parameter::string("tier", "the column with the tiers of a league's members; the scores are then optional"),
                 Parameter::flag("again", "adds a file that was already imported a second time, with the mode add or as items without keys"),
-                Parameter::flag("resume", "resumes an interrupted import although items were removed since"),
+                Parameter::flag("resume", "resumes an interrupted import although items were removed or a period has closed since"),
                 Parameter::string("totals", "what to do with a row such as a spreadsheet's Total").one_of(&["skip", "keep"]),
                 Parameter::flag("longest_wins", "accepts durations in a ranking whose highest score wins"),
                 Parameter::integer("years_from", "the first of the hundred years that two-digit years stand for, e.g. 1930"),

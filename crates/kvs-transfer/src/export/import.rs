@@ -58,7 +58,7 @@ pub struct ImportOptions {
     pub period: Option<Period>,
     /// Whether a file that was already imported is added again, with [`Mode::Add`] or as items without keys.
     pub again: bool,
-    /// Whether an interrupted import of that kind continues although the entity has become shorter since.
+    /// Whether an interrupted import of that kind continues although the entity has become shorter, or a period has closed.
     pub resume: bool,
     /// Whether durations may be imported into a ranking in which the highest score wins.
     pub longest_wins: bool,
@@ -208,6 +208,11 @@ pub(super) trait Importer: Clone + Send + Sync + 'static {
     /// which needs the two methods below.
     fn is_repeatable(&self) -> bool {
         true
+    }
+
+    /// Names the open periods of a board, as of the latest write. All rows of a file must go into the same ones.
+    fn periods(&self) -> &str {
+        ""
     }
 
     /// Makes all further calls to the entity `name` go through `entities`, which may be a transaction.
@@ -414,8 +419,12 @@ impl Written {
     /// Writes the next items, and counts them.
     async fn add<I: Importer>(&mut self, importer: &mut I, items: &[I::Item]) -> Result {
         self.receipt = match &mut self.receipts {
-            Some(receipts) => receipts.write(importer, items, self.receipt).await?,
-            None => self.receipt.plus(items.len(), importer.write(items).await?),
+            Some(receipts) => receipts.write(importer, items, &self.receipt).await?,
+            None => {
+                let added = importer.write(items).await?;
+                let receipt = self.receipt.plus(items.len(), added, importer.periods());
+                receipt.map_err(|what| Failure::Incomplete { what, source: None })?
+            }
         };
         Ok(())
     }

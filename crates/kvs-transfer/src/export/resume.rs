@@ -5,7 +5,8 @@
 //! after the receipt's rows. Receipts expire after 30 days.
 //!
 //! A receipt outlasts the deletion of its entity, as idempotency keys do. So it also has the entity's length, which shows whether
-//! the imported rows may have been removed since.
+//! the imported rows may have been removed since. For a board it names the open periods, so that no file is split between two
+//! weeks unless the user asks for that.
 
 use std::collections::BTreeSet;
 use std::io::BufRead;
@@ -21,19 +22,39 @@ use super::import::{Importer, Job};
 use crate::records::Source;
 
 /// How far the import of a file has got.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Receipt {
     /// The rows that were written, and the new items among them.
     pub(super) rows: u64,
     pub(super) added: u64,
     /// The entity's length after the last of them. It is 0 if the import stores no receipts.
     length: u64,
+    /// The [periods](Importer::periods) that got those rows.
+    periods: String,
 }
 
 impl Receipt {
     /// Returns the receipt after further `rows`, of which `added` were new.
-    pub(super) fn plus(self, rows: usize, added: u64) -> Self {
-        Self { rows: self.rows + rows as u64, added: self.added + added, ..self }
+    ///
+    /// # Errors
+    /// Fails if these rows went into other `periods` than the earlier ones.
+    pub(super) fn plus(&self, rows: usize, added: u64, periods: &str) -> Result<Self, String> {
+        if !self.fits(periods) {
+            return Err(format!(
+                "the open periods have changed from {} to {periods}",
+                self.periods
+            ));
+        }
+        Ok(Self {
+            rows: self.rows + rows as u64,
+            added: self.added + added,
+            length: self.length,
+            periods: periods.to_owned(),
+        })
+    }
+
+    fn fits(&self, periods: &str) -> bool {
+        self.periods.is_empty() || self.periods == periods
     }
 }
 
@@ -60,8 +81,11 @@ impl Receipts {
         let request = key.with_window(IdempotencyKey::WINDOW_MAX)?.request(b"");
         let mut this = Self { kvs: job.kvs.clone(), name: job.name.clone(), request, stored: None };
         this.stored = this.read(job.kvs.entities()).await?;
-        let start = match this.stored {
-            Some(earlier) => start(job, earlier, total, importer.length().await?)?,
+        let start = match this.stored.clone() {
+            Some(earlier) => {
+                let length = importer.length().await?;
+                start(job, earlier, total, length, importer.periods())?
+            }
             None => Receipt::default(),
         };
         Ok((this, start))
@@ -72,7 +96,7 @@ impl Receipts {
         &mut self,
         importer: &mut I,
         items: &[I::Item],
-        before: Receipt,
+        before: &Receipt,
     ) -> Result<Receipt> {
         let (this, original) = (&*self, &*importer);
         let attempts = this.kvs.transact(this.names(), |step| async move {
@@ -84,14 +108,15 @@ impl Receipts {
             importer.bind(&step, &this.name);
             let added = importer.write(items).await?;
             let length = importer.length().await?;
-            let receipt = Receipt { length, ..before.plus(items.len(), added) };
+            let receipt = before.plus(items.len(), added, importer.periods());
+            let receipt = Receipt { length, ..receipt.map_err(Failure::Refused)? };
             step.store_reply(&this.names(), &this.request, receipt.to_bytes()?).await?;
             Ok::<_, Failure>((importer, receipt))
         });
         let (written, receipt) = Box::pin(attempts).await?;
         *importer = written;
         importer.bind(self.kvs.entities(), &self.name);
-        self.stored = Some(receipt);
+        self.stored = Some(receipt.clone());
         Ok(receipt)
     }
 
@@ -105,8 +130,8 @@ impl Receipts {
     }
 }
 
-/// Decides where to start after an `earlier` import of the same file, into an entity that now has this `length`.
-fn start(job: &Job, earlier: Receipt, total: u64, length: u64) -> Result<Receipt> {
+/// Decides where to start after an `earlier` import of the same file, into an entity that now has this `length` and these `periods`.
+fn start(job: &Job, earlier: Receipt, total: u64, length: u64, periods: &str) -> Result<Receipt> {
     let (name, rows, options) = (&job.name, earlier.rows, &job.options);
     if rows >= total {
         return match options.again || length == 0 {
@@ -116,16 +141,26 @@ fn start(job: &Job, earlier: Receipt, total: u64, length: u64) -> Result<Receipt
             ))),
         };
     }
+    if options.resume {
+        return Ok(Receipt { periods: String::new(), ..earlier });
+    }
     // `again` doesn't restart an intact import, so that repeating an interrupted command is always safe.
-    if length >= earlier.length || options.resume {
+    let problem = if !earlier.fits(periods) {
+        format!(
+            "the open periods have since changed from {} to {periods}; pass --resume to add the rest there",
+            earlier.periods
+        )
+    } else if length >= earlier.length {
         return Ok(earlier);
-    }
-    if options.again {
+    } else if options.again {
         return Ok(Receipt::default());
-    }
+    } else {
+        format!(
+            "{name:?} has become shorter since; pass --resume to add the rest, or --again to add all of them"
+        )
+    };
     Err(job.input.refused(format!(
-        "an earlier import added the first {rows} of its {total} records, but {name:?} has become shorter since; \
-         pass --resume to add the rest, or --again to add all of them"
+        "an earlier import added the first {rows} of its {total} records, but {problem}"
     )))
 }
 
@@ -166,8 +201,8 @@ mod tests {
 
     #[test]
     fn the_format_is_stable() {
-        let receipt = Receipt { rows: 300, added: 2, length: 7 };
-        assert_eq!(receipt.to_bytes().unwrap(), [1, 1, 0xAC, 0x02, 2, 7]);
+        let receipt = Receipt { rows: 300, added: 2, length: 7, periods: "all".to_owned() };
+        assert_eq!(receipt.to_bytes().unwrap(), b"\x01\x01\xAC\x02\x02\x07\x03all");
         let source = Source::spool("file", b"value\na\n".as_slice()).unwrap();
         let expected = xxhash_rust::xxh3::xxh3_128(b"1\n\n\nvalue\na\n");
         assert_eq!(digest(&source, "1\n\n\n").unwrap(), expected);

@@ -90,7 +90,7 @@ pub(crate) struct ImportArgs {
     /// import resumes with or without this flag, unless items were removed since
     #[arg(long)]
     pub(crate) again: bool,
-    /// Resume an interrupted import although items were removed since, e.g. by a queue's consumers
+    /// Resume an interrupted import although items were removed since, e.g. by a queue's consumers, or a period has closed
     #[arg(long, conflicts_with = "again")]
     pub(crate) resume: bool,
     /// With --replace: the period of the board to replace, open or closed [default: the first declared period]

@@ -105,3 +105,20 @@ async fn the_user_decides_if_items_were_removed_since_the_interruption() {
         assert_eq!(list.len().await.unwrap(), expected);
     }
 }
+
+#[tokio::test]
+async fn the_user_decides_if_a_period_has_closed_since_the_interruption() {
+    let (kvs, rules) = (Kvs::memory(), Rules::new([Column::int("score")]).periods([Cycle::Season]));
+    let board: kvs::Board<String, i64> = kvs.board("board", &rules).await.unwrap();
+    interrupt(&kvs, "board", adding("board")).await;
+    let first = board.top(0).await.unwrap().period;
+    board.close_season().await.unwrap();
+    for again in [false, true] {
+        let refused =
+            read(&kvs, "board", &file(), ImportOptions { again, ..adding("board") }).await;
+        let refused = refused.unwrap_err().to_string();
+        assert!(refused.contains(&format!("changed from {} to", first.id)), "{refused}");
+    }
+    read(&kvs, "board", &file(), ImportOptions { resume: true, ..adding("board") }).await.unwrap();
+    assert_eq!(board.top(0).await.unwrap().period.members, ROWS - first.members);
+}

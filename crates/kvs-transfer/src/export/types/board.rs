@@ -139,12 +139,16 @@ impl DataType for Boards {
                 job.input.refused(format!("the start of {} at {problem}", period.id))
             })?;
         }
-        let rules = match rules {
-            Some(rules) => rules,
-            None => board.info().await?.map(|info| info.rules).ok_or_else(|| {
-                job.input
-                    .refused(format!("the board {:?} is not declared; declare it first", job.name))
-            })?,
+        let (rules, period_names) = match rules {
+            Some(rules) => (rules, String::new()),
+            None => {
+                let info = board.info().await?.ok_or_else(|| {
+                    let name = &job.name;
+                    job.input
+                        .refused(format!("the board {name:?} is not declared; declare it first"))
+                })?;
+                (info.rules, names_of_open(&info.periods))
+            }
         };
         let closings = rules.closings_feed(job.name.as_bytes());
         let is_denied = job.options.rights.as_ref().is_some_and(|it| !it.may_write(&closings));
@@ -175,6 +179,7 @@ impl DataType for Boards {
             data,
             rank,
             open,
+            period_names,
             dropped,
             added: 0,
             is_over_limit: false,
@@ -195,6 +200,13 @@ impl DataType for Boards {
             None => job.run(entries).await,
         }
     }
+}
+
+fn names_of_open(periods: &[PeriodInfo]) -> String {
+    let open = periods.iter().filter(|period| !period.is_closed);
+    let mut names: Vec<_> = open.map(|period| period.id.to_string()).collect();
+    names.sort_unstable();
+    names.join(" and ")
 }
 
 fn entries_of(
@@ -274,6 +286,8 @@ struct Entries {
     rank: u64,
     /// The periods for rows that name none.
     open: Vec<PeriodInfo>,
+    /// The periods that get submitted rows. A restore submits none.
+    period_names: String,
     /// The periods that are older than the board keeps.
     dropped: Vec<Period>,
     /// The number of new members so far, and whether the board's size limit has dropped any.
@@ -412,6 +426,10 @@ impl Importer for Entries {
             let results = self.board.submit_all(self.mode, submissions).await?;
             let added = results.iter().filter(|result| result.rank_before.is_none()).count() as u64;
             self.added += added;
+            if let Some(result) = results.first() {
+                let others = result.other_periods.iter().map(|other| other.period);
+                self.period_names = names_of_open(&Vec::from_iter(others.chain([result.period])));
+            }
             self.is_over_limit |= results.iter().any(|result| result.rank.is_none())
                 || self.rules.limit.is_some_and(|limit| self.added > limit);
             return Ok(added);
@@ -456,6 +474,10 @@ impl Importer for Entries {
 
     fn is_repeatable(&self) -> bool {
         self.mode != Mode::Add
+    }
+
+    fn periods(&self) -> &str {
+        &self.period_names
     }
 
     fn bind(&mut self, entities: &Executor, name: &str) {

@@ -188,6 +188,10 @@ impl<I: Importer<Item: Clone>> Importer for TiersAndScores<I> {
         self.scores.is_repeatable()
     }
 
+    fn periods(&self) -> &str {
+        self.scores.periods()
+    }
+
     fn bind(&mut self, entities: &Executor, name: &str) {
         self.tiers.board = self.tiers.values.typed(entities).existing_board(name);
         self.scores.bind(entities, name);
