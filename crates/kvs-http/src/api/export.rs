@@ -102,7 +102,7 @@ pub(crate) fn routes() -> Vec<Route> {
                 Parameter::string("value", "the column with the values"),
                 Parameter::string("time", "the column with the times of a feed's entries"),
                 Parameter::flag("append", "adds the entries of a feed's export with new numbers and times, or adds to a list that exists"),
-                Parameter::string("mode", "how a score combines with the member's earlier one; default set").one_of(&["set", "add", "best"]),
+                Parameter::string("mode", "how a score combines with the member's earlier one; default set, but a file that repeats a member needs a choice").one_of(&["set", "add", "best"]),
                 Parameter::flag("allow_future", "accepts times in the future"),
                 Parameter::string("type", "declares a column's type, e.g. zip=string").repeatable(),
                 Parameter::string("date_order", "dmy, mdy or ymd; inferred by default").one_of(&["dmy", "mdy", "ymd"]),

@@ -14,9 +14,9 @@ fn replaced_and_skipped_records_are_reported() {
     store.write("p.csv", POINTS);
     store.kvs("board declare board --columns score").done();
     for (kind, options, fate) in [
-        ("leaderboard", "", "replaced"),
-        ("board", "", "replaced"),
-        ("zset", "", "replaced"),
+        ("leaderboard", " --mode set", "replaced"),
+        ("board", " --mode set", "replaced"),
+        ("zset", " --mode set", "replaced"),
         ("hash", " --key member --value score", "replaced"),
         ("table", " --key id", "replaced"),
         ("feed", " --key id", "skipped"),
@@ -60,6 +60,9 @@ fn scores_are_added_or_the_best_is_kept() {
     store.write("p.csv", POINTS);
     store.kvs("board declare board --columns score").done();
     for kind in ["leaderboard", "board", "zset"] {
+        store
+            .kvs(&format!("import {kind} p.csv --as {kind}"))
+            .failed(1, "line 4; decide with --mode");
         for (mode, merged, ann) in [("best", 1, 9.0), ("add", 3, 20.0), ("best", 3, 20.0)] {
             let imported =
                 store.kvs(&format!("import {kind} p.csv --as {kind} --mode {mode} --json")).done();
@@ -197,7 +200,7 @@ fn a_file_without_rows_replaces_a_ranking_only_if_it_has_the_columns() {
     store.write("p.csv", POINTS);
     store.kvs("board declare board --columns score").done();
     for kind in ["leaderboard", "board", "zset"] {
-        store.kvs(&format!("import {kind} p.csv --as {kind}")).noted("replaced");
+        store.kvs(&format!("import {kind} p.csv --as {kind} --mode set")).noted("replaced");
         for (text, left) in [("404: Not Found", 2), ("city,population\n", 2), ("member,score\n", 0)]
         {
             store.write("new.csv", text);

@@ -263,6 +263,14 @@ impl Job {
     /// Validates and writes all rows, and returns what became of them.
     pub(super) async fn run<I: Importer>(&mut self, mut importer: I) -> Result<Counts> {
         let (total, repeats, rows) = self.validate(importer.clone()).await?;
+        if importer.ranking().is_some_and(|it| !it.scores.is_empty())
+            && self.options.mode.is_none()
+            && let Some(repeats) = repeats.note(total, "records repeat a member")
+        {
+            return Err(self.input.refused(format!(
+                "{repeats}; decide with --mode add (sum the scores), best, or set (keep the last)"
+            )));
+        }
         let mut written = Written::default();
         if !importer.is_repeatable() {
             let (receipts, start) = Receipts::open(self, &importer, total).await?;

@@ -83,7 +83,7 @@ pub(crate) struct ImportArgs {
     #[arg(long)]
     pub(crate) append: bool,
     /// How to apply a score if the member already has one: set (replace it), add (add to it) or best (keep the better
-    /// one) [default: set]
+    /// one) [default: set, but a file that repeats a member needs a choice]
     #[arg(long)]
     pub(crate) mode: Option<Mode>,
     /// Add a file that was already imported a second time, with --mode add or as items without keys. An interrupted
