@@ -150,6 +150,19 @@ fn a_new_snapshot_replaces_the_keys_unless_most_are_missing() {
 }
 
 #[test]
+fn a_restarted_source_replaces_no_keys_unless_asked() {
+    let Some(mut redis) = Redis::start(&[]) else { return };
+    let node = Node::started(&[]);
+    redis.run("SET saved 1; SAVE; SET unsaved 1");
+    let importer = follow(&node, &redis.url(), &[]);
+    importer.wait_for("loaded 2 keys");
+    redis.restart();
+    assert_contains(&importer.exit(false), &["has kept its 2 keys", "add --replace"]);
+    assert_contains(&node.redis("EXISTS saved unsaved"), &[":2\r\n"]);
+    follow(&node, &redis.url(), &["--replace"]).wait_for("loaded 1 key");
+}
+
+#[test]
 fn a_stop_without_the_source_leaves_the_import_unfinished() {
     let Some(redis) = Redis::start(&[]) else { return };
     let node = Node::started(&[]);

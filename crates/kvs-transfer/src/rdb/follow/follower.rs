@@ -172,6 +172,13 @@ impl<'a> Follower<'a> {
                     "the source has come back with {offered} and may have lost its data, so kvs has kept its {stored}; to load the source anyway, finish this import, and start another with --replace"
                 )));
             }
+            // With another replication id, the snapshot may lack writes that only kvs still has.
+            if stored > 0 && self.plan.options.existing != Existing::Replace {
+                let stored = count(stored);
+                return Err(Failure::Refused(format!(
+                    "the source has restarted or was replaced, and may have older data, so kvs has kept its {stored}; to delete them and load the source again, add --replace"
+                )));
+            }
         }
         if self.plan.options.existing == Existing::Replace {
             return Ok(());

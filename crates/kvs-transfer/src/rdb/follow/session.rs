@@ -196,15 +196,21 @@ fn interrupted() -> Failure {
 }
 
 /// Ends an interrupted import without its source, and keeps the keys as they are.
+///
+/// # Errors
+/// [`Failure::Incomplete`] if the import had no complete snapshot. It is finished nevertheless.
 #[boxed(local)]
 pub async fn finish(target: &Target) -> Result {
     let state = State::read(target).await?;
     let state = state.ok_or_else(|| Failure::not_found("this ring has no unfinished import"))?;
     let lease = Lease::acquire(target, Some(state)).await?;
-    if lease.state().cursor.is_none() {
-        target.monitor.note("the import has no complete snapshot, so keys may be missing");
+    let has_snapshot = lease.state().cursor.is_some();
+    conclude(&lease, lease.during(Box::pin(restore_ttls(&lease))).await).await?;
+    if has_snapshot {
+        return Ok(());
     }
-    conclude(&lease, lease.during(Box::pin(restore_ttls(&lease))).await).await
+    let what = "the import is finished, but it had no complete snapshot, so keys may be missing";
+    Err(Failure::Incomplete { what: what.to_owned(), source: None })
 }
 
 async fn restore_ttls(lease: &Lease<'_>) -> Result {
