@@ -175,7 +175,7 @@ fn leaderboard(command: &LeaderboardCommand) -> Option<&'static str> {
 
 fn table(command: &TableCommand) -> Option<&'static str> {
     Some(match command {
-        TableCommand::Declare { .. } | TableCommand::DeclareExact { .. } => "d:table.create",
+        TableCommand::Declare { .. } | TableCommand::DeclareOutdated { .. } => "d:table.create",
         TableCommand::Put { .. } | TableCommand::Replace { .. } => "d:table.put",
         TableCommand::Delete { .. } => "d:table.delete",
         TableCommand::Clear => "d:table.clear",

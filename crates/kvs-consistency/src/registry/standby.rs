@@ -35,7 +35,6 @@ impl Command {
             Self::Board(BoardCommand::Declare { .. })
                 | Self::Table(
                     TableCommand::Declare { .. }
-                        | TableCommand::DeclareExact { .. }
                         | TableCommand::DeclareColumns { .. }
                         | TableCommand::CheckColumns { .. }
                 )

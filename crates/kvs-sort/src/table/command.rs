@@ -16,9 +16,10 @@ use crate::CLEANUP_ROWS_MAX;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum TableCommand {
-    /// Creates the table if necessary, and adds missing indexes as [outdated](Self::OutdatedIndexes) ones. Returns
-    /// [`TableInfo`](super::TableInfo).
-    Declare {
+    /// Like [`Declare`](Self::Declare), with [outdated](Self::OutdatedIndexes) indexes. Tests use it to create the tables that
+    /// earlier releases have stored.
+    #[doc(hidden)]
+    DeclareOutdated {
         /// The indexes that the table must have.
         indexes: Indexes,
     },
@@ -41,8 +42,13 @@ pub enum TableCommand {
         /// The record's key.
         key: TableKey,
     },
-    /// Returns a page of matching records as [`FoundRecords`](super::FoundRecords). It compares integers beyond 64 bits as floats.
-    Find(Find),
+    /// Returns a page of matching records as [`FoundRecords`](super::FoundRecords).
+    Find {
+        /// The query.
+        find: Find,
+        /// Whether an integer beyond 64 bits also matches as a string of its digits.
+        or_digits: bool,
+    },
     /// Returns the table's [`TableInfo`](super::TableInfo).
     Info,
     /// Runs one step of building an index that isn't ready. Returns [`Built`](super::Built).
@@ -104,17 +110,10 @@ pub enum TableCommand {
         /// The columns by name.
         types: BTreeMap<String, Column>,
     },
-    /// Like [`Declare`](Self::Declare), but the new indexes keep all digits of an integer, and cover lists in every table.
-    DeclareExact {
+    /// Creates the table if necessary, and adds missing indexes. Returns [`TableInfo`](super::TableInfo).
+    Declare {
         /// The indexes that the table must have.
         indexes: Indexes,
-    },
-    /// Like [`Find`](Self::Find), but compares integers of any size exactly.
-    FindExact {
-        /// The query.
-        find: Find,
-        /// Whether an integer beyond 64 bits also matches as a string of its digits.
-        or_digits: bool,
     },
     /// Returns the fields of each index that was created before release 0.1.3 (`Vec<Vec<String>>`). Such an index rounds
     /// integers beyond 64 bits, and skips the lists of an untyped table.
@@ -134,25 +133,11 @@ pub enum TableCommand {
 }
 
 impl TableCommand {
-    /// Returns the oldest command that runs `find` exactly. For `or_digits`, see [`FindExact`](Self::FindExact).
-    ///
-    /// ```
-    /// use kvs_sort::table::{Find, TableCommand};
-    ///
-    /// let find = Find::by(["gold"]).equal(&7)?;
-    /// assert_eq!(TableCommand::find(find.clone(), false), TableCommand::Find(find));
-    /// # Ok::<(), kvs_core::DbaError>(())
-    /// ```
-    pub fn find(find: Find, or_digits: bool) -> Self {
-        if find.has_long_integer() { Self::FindExact { find, or_digits } } else { Self::Find(find) }
-    }
-
     /// Returns whether the command only reads.
     pub fn is_query(&self) -> bool {
         match self {
             Self::Get { .. }
-            | Self::Find(_)
-            | Self::FindExact { .. }
+            | Self::Find { .. }
             | Self::OutdatedIndexes
             | Self::CanonicalKey { .. }
             | Self::Info
@@ -161,7 +146,7 @@ impl TableCommand {
             | Self::Columns
             | Self::Changes { .. } => true,
             Self::Declare { .. }
-            | Self::DeclareExact { .. }
+            | Self::DeclareOutdated { .. }
             | Self::Put { .. }
             | Self::Delete { .. }
             | Self::Clear
@@ -182,10 +167,10 @@ impl TableCommand {
         let table = Table::new(rows, name).with(options.clone());
         let table = table.with_random(env.random.clone());
         Ok(match self {
-            Self::Declare { indexes } => {
+            Self::DeclareOutdated { indexes } => {
                 Output::new(table.declare_with(&indexes, Precision::Rounded).await?)
             }
-            Self::DeclareExact { indexes } => Output::new(table.declare(&indexes).await?),
+            Self::Declare { indexes } => Output::new(table.declare(&indexes).await?),
             Self::Put { records } => {
                 let records = records.into_iter();
                 let records =
@@ -199,12 +184,7 @@ impl TableCommand {
                 let record = table.get(&key).await?.map(|record| record.to_bytes().map(Bytes));
                 Output::new(record.transpose()?)
             }
-            Self::Find(find) => {
-                Output::new(table.select(&find.rounded(), Precision::Rounded, false).await?)
-            }
-            Self::FindExact { find, or_digits } => {
-                Output::new(table.select(&find, Precision::Exact, or_digits).await?)
-            }
+            Self::Find { find, or_digits } => Output::new(table.select(&find, or_digits).await?),
             Self::OutdatedIndexes => Output::new(table.outdated_indexes().await?),
             Self::CanonicalKey { key } => {
                 Output::new(table.state().await?.canonical_key(&table.rows, key).await?)
@@ -243,7 +223,7 @@ impl Operation for TableCommand {
 
     fn access(&self) -> Access {
         match self {
-            Self::Find(_) | Self::FindExact { .. } => Access::ReadSnapshot,
+            Self::Find { .. } => Access::ReadSnapshot,
             _ if self.is_query() => Access::ReadRow,
             _ => Access::Write,
         }

@@ -197,14 +197,6 @@ impl Find {
         Self { range: (bound(self.range.0), bound(self.range.1)), ..self }
     }
 
-    /// Rounds the long integers.
-    pub(super) fn rounded(self) -> Self {
-        let Some(equal) = term::all(&self.equal.0) else { return self };
-        let rounded = |term: &[u8]| Precision::Rounded.apply(term);
-        let equal = Bytes(equal.into_iter().flat_map(rounded).collect());
-        Self { equal, ..self }.with_bounds(rounded)
-    }
-
     /// Returns this query with each combination of its long integers as numbers and as strings. The last one has only strings.
     /// A range stays numeric unless all its bounds are long.
     pub(super) fn spellings(&self) -> Vec<Self> {
@@ -249,21 +241,20 @@ impl Find {
         Some(Scan::range((start, end)).order(order))
     }
 
-    /// Returns the first index row through which the query matches a record, if any. The query compares with the precision `asked`,
-    /// and the index has the precision `stored`.
+    /// Returns the first index row through which the query matches a record, if any. The index has the precision `stored`.
     pub(super) fn first_row(
         &self,
         terms: &Terms,
         key: &[u8],
-        (asked, stored): (Precision, Precision),
+        stored: Precision,
     ) -> Option<Vec<u8>> {
         let (equal, range) = (self.equal_terms(), self.rows(&[]).ok()?);
         let (key, mut row) = (BTreeSet::from([key.to_vec()]), Vec::new());
         for (at, terms) in terms.fields.iter().chain([&key]).enumerate() {
             let matches = |term: &&Vec<u8>| match equal.get(at) {
-                Some(equal) => asked.apply(term) == *equal,
+                Some(equal) => term.as_slice() == *equal,
                 None if at > equal.len() => true,
-                None => range.contains(&[&self.equal.0[..], &asked.apply(term)].concat()),
+                None => range.contains(&[&self.equal.0[..], term.as_slice()].concat()),
             };
             let found = terms.iter().filter(matches).map(|term| stored.apply(term));
             row.extend(if self.is_descending { found.max()? } else { found.min()? });

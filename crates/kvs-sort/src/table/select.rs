@@ -21,16 +21,16 @@ struct IndexQuery<'a> {
     find: &'a Find,
     /// The query matches a record if one of these does.
     spellings: Vec<Find>,
-    /// The precisions of the query and of the index.
-    precisions: (Precision, Precision),
-    /// Whether the query scans more rows than it matches, because only one side rounds long integers.
+    /// The precision of the index.
+    precision: Precision,
+    /// Whether the query scans more rows than it matches, because the index rounds long integers.
     is_approximate: bool,
 }
 
 impl IndexQuery<'_> {
     /// Returns the index row at which the query returns a record, if it matches.
     fn first_row(&self, terms: &Terms, key: &[u8]) -> Option<Vec<u8>> {
-        let rows = self.spellings.iter().filter_map(|it| it.first_row(terms, key, self.precisions));
+        let rows = self.spellings.iter().filter_map(|it| it.first_row(terms, key, self.precision));
         if self.find.is_descending { rows.max() } else { rows.min() }
     }
 
@@ -86,14 +86,13 @@ impl Table {
     /// [`NoIndex`](TableError::NoIndex) if the index doesn't exist, and [`Building`](TableError::Building) if it is
     /// incomplete.
     pub async fn find(&self, find: &Find) -> Result<FoundRecords, TableError> {
-        self.select(find, Precision::Exact, false).await
+        self.select(find, false).await
     }
 
-    /// Runs a query that compares with the precision `asked`. With `or_digits`, a long integer also matches as a string.
+    /// Runs a query. With `or_digits`, a long integer also matches as a string.
     pub(super) async fn select(
         &self,
         find: &Find,
-        asked: Precision,
         or_digits: bool,
     ) -> Result<FoundRecords, TableError> {
         let _guard = self.rows.lock().await?;
@@ -107,8 +106,8 @@ impl Table {
             index,
             find,
             spellings: if or_digits { find.spellings() } else { vec![find.clone()] },
-            precisions: (asked, stored),
-            is_approximate: asked != stored && find.has_long_integer(),
+            precision: stored,
+            is_approximate: stored == Precision::Rounded && find.has_long_integer(),
         };
         let ((rows, has_more), mut page) = (self.index_page(&query).await?, Filling::new());
         let keys = rows.iter().filter_map(|row| skip_terms(row, find.index.len()));

@@ -16,7 +16,7 @@ use crate::generation::Generation;
 
 const RECORDS: u8 = 0x00;
 const TERMS: u8 = 0x01;
-/// The bit in the number of an [exact](is_exact) index. It keeps the header in a version that the backups of 0.1.2 can read.
+/// The bit in the number of an [exact](is_exact) index.
 const EXACT: u32 = 1 << 31;
 
 /// Returns whether an index keeps all digits of an integer, and covers lists in every table. The others are *outdated*.

@@ -27,7 +27,7 @@ async fn run<A: Value>(rows: &Arc<dyn Dba>, command: TableCommand) -> A {
 /// Like [`declared`], but with the indexes that release 0.1.2 creates.
 pub(crate) async fn outdated(indexes: &Indexes) -> (Table, Arc<dyn Dba>) {
     let rows = rows();
-    let _: TableInfo = run(&rows, TableCommand::Declare { indexes: indexes.clone() }).await;
+    let _: TableInfo = run(&rows, TableCommand::DeclareOutdated { indexes: indexes.clone() }).await;
     (Table::new(rows.clone(), "table"), rows)
 }
 
@@ -43,19 +43,16 @@ fn teams(ids: impl IntoIterator<Item = i32>) -> serde_json::Value {
     json!({ "teams": Vec::from_iter(ids.into_iter().map(|id| json!({ "id": id }))) })
 }
 
-/// Returns the keys that the command for `find` selects, reading one index row per page.
-async fn keys_of(rows: &Arc<dyn Dba>, find: Find, command: fn(Find) -> TableCommand) -> Vec<u32> {
+/// Returns the keys that `find` selects, reading one index row per page.
+async fn keys(rows: &Arc<dyn Dba>, find: Find) -> Vec<u32> {
     let (mut find, mut keys) = (find.limit(1), Vec::new());
     loop {
-        let page: FoundRecords = run(rows, command(find.clone())).await;
+        let page: FoundRecords =
+            run(rows, TableCommand::Find { find: find.clone(), or_digits: true }).await;
         keys.extend(page.records.iter().map(|(key, _)| key.decode::<u32>().unwrap()));
         let Some(next) = page.next else { return keys };
         find = find.after(next);
     }
-}
-
-async fn keys(rows: &Arc<dyn Dba>, find: Find) -> Vec<u32> {
-    keys_of(rows, find, |find| TableCommand::find(find, true)).await
 }
 
 async fn assert_consistent(table: &Table) {
@@ -77,8 +74,6 @@ async fn long_integers_match_exactly_in_both_kinds_of_index() {
         assert_eq!(keys(&rows, two().descending()).await, [4, 2]);
         assert_eq!(keys(&rows, by().range(LONG + 2..).unwrap()).await, from_two);
         assert_eq!(keys(&rows, by().range(0..LONG).unwrap()).await, [3]);
-        // A client of 0.1.2 rounds its query.
-        assert_eq!(keys_of(&rows, two(), TableCommand::Find).await.len(), 3);
         assert_consistent(&table).await;
     }
 }
@@ -154,7 +149,6 @@ async fn the_stored_format_is_stable() {
     let (table, rows) = declared(&Indexes::new().on(["n"])).await;
     put(&table, 7, r#"{"n":100000000000000000001}"#).await.unwrap();
     let key = Key::new(b"table", header::CLUSTERING);
-    // The backups of release 0.1.2 must be able to read this header.
     assert!(rows.get(&key).await.unwrap().unwrap().starts_with(b"\x01\x05table\x01\x01"));
     put(&table, 8, json!({ "n": Vec::from_iter(0..300) })).await.unwrap();
     let stored = rows.get(&key).await.unwrap().unwrap();

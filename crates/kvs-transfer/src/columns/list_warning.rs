@@ -76,7 +76,7 @@ mod tests {
     #[tokio::test]
     async fn an_outdated_index_warns_until_it_is_added_again() {
         let (kvs, indexes) = (Kvs::memory(), Indexes::new().on(["teams.id"]));
-        let declare = Command::Table(TableCommand::Declare { indexes: indexes.clone() });
+        let declare = Command::Table(TableCommand::DeclareOutdated { indexes: indexes.clone() });
         kvs.entities().run(&Arc::from(*b"t"), declare, &CallOptions::default()).await.unwrap();
         let (columns, fields) = (Columns::default(), ["teams.id".to_owned()]);
         let record = JsonRecord { version: 1, text: r#"{"teams":[{"id":1}]}"#.to_owned() };

@@ -4,13 +4,11 @@ use super::*;
 
 #[test]
 fn table_commands_have_a_stable_encoding() {
-    let find = Find::all().limit(1);
     for (command, bytes) in [
-        (TableCommand::DeclareExact { indexes: Indexes::new() }, &[19, 0, 0][..]),
-        (TableCommand::FindExact { find, or_digits: true }, &[20, 0, 0, 0, 0, 0, 0, 1, 1]),
-        (TableCommand::OutdatedIndexes, &[21]),
-        (TableCommand::CanonicalKey { key: TableKey::new(&true).unwrap() }, &[22, 2, 1, 1]),
-        (TableCommand::CheckColumns { types: [].into(), after: None }, &[23, 0, 0]),
+        (TableCommand::Declare { indexes: Indexes::new() }, &[19, 0, 0][..]),
+        (TableCommand::OutdatedIndexes, &[20]),
+        (TableCommand::CanonicalKey { key: TableKey::new(&true).unwrap() }, &[21, 2, 1, 1]),
+        (TableCommand::CheckColumns { types: [].into(), after: None }, &[22, 0, 0]),
     ] {
         let command = Command::Table(command);
         assert_eq!(command.to_bytes().unwrap(), [&[1, 13], bytes].concat());

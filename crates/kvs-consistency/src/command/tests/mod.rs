@@ -168,7 +168,9 @@ fn fixture() -> Vec<(Command, Vec<u8>)> {
             vec![1, 12, 1, 7, 0xAC, 2, 2, 8, 9, 16],
         ),
         (
-            table(TableCommand::Declare { indexes: Indexes::new().unique(["a"]).key(["b"]) }),
+            table(TableCommand::DeclareOutdated {
+                indexes: Indexes::new().unique(["a"]).key(["b"]),
+            }),
             vec![1, 13, 0, 1, 1, b'b', 1, 1, 1, b'a', 1],
         ),
         (
@@ -180,15 +182,16 @@ fn fixture() -> Vec<(Command, Vec<u8>)> {
         (table(TableCommand::Cleanup), vec![1, 13, 4]),
         (table(TableCommand::Get { key: yes() }), vec![1, 13, 5, 2, 1, 1]),
         (
-            table(TableCommand::Find(
-                Find::by(["a"])
+            table(TableCommand::Find {
+                find: Find::by(["a"])
                     .equal(&true)
                     .and_then(|find| find.range(..true))
                     .unwrap()
                     .after(Bytes(vec![9]))
                     .limit(limit),
-            )),
-            vec![1, 13, 6, 1, 1, b'a', 2, 1, 1, 0, 2, 2, 1, 1, 1, 1, 9, 0, 16],
+                or_digits: true,
+            }),
+            vec![1, 13, 6, 1, 1, b'a', 2, 1, 1, 0, 2, 2, 1, 1, 1, 1, 9, 0, 16, 1],
         ),
         (table(TableCommand::Info), vec![1, 13, 7]),
         (table(TableCommand::Build), vec![1, 13, 8]),

@@ -105,7 +105,7 @@ where
         loop {
             let indexes = indexes.clone();
             let info: TableInfo =
-                this.run(TableCommand::DeclareExact { indexes: indexes.clone() }).await?;
+                this.run(TableCommand::Declare { indexes: indexes.clone() }).await?;
             if info.has_ready(&indexes) {
                 return Ok(this);
             }

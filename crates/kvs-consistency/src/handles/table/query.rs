@@ -137,7 +137,7 @@ where
             return Ok((Vec::new(), None));
         }
         let find = self.find?.limit(Paging::of(self.limit.unwrap_or(usize::MAX)).items());
-        let page = run(&self.entity, TableCommand::find(find, self.or_digits)).await;
+        let page = run(&self.entity, TableCommand::Find { find, or_digits: self.or_digits }).await;
         let FoundRecords { records, next } = page?;
         let records = records.into_iter().map(row).collect::<Result<_, _>>()?;
         Ok((records, next.map(|Bytes(next)| next)))
@@ -154,7 +154,7 @@ where
             let entity = entity.clone();
             Box::pin(async move {
                 let find = find?.limit(paging.items());
-                let query = Command::Table(TableCommand::find(find.clone(), or_digits));
+                let query = Command::Table(TableCommand::Find { find: find.clone(), or_digits });
                 let is_last =
                     |page: &FoundRecords| page.next.is_none() || page.records.len() >= left;
                 let page: FoundRecords = paging.read(&entity, query, is_last).await?;
