@@ -18,8 +18,7 @@ impl Shared {
     /// Executes a forwarded request locally.
     pub(crate) async fn answer(self: &Arc<Self>, Request(task): Request) -> Answer {
         let outcome = match task {
-            // An existence probe doesn't need to download the index.
-            Task::Find(spec) if spec == QuerySpec::default() => match self.exists().await {
+            Task::Probe => match self.exists().await {
                 Ok(true) => {
                     let (hits, counts) = (Vec::new(), BTreeMap::new());
                     Ok(Outcome::Found(Found { total: 0, hits, counts }))
@@ -27,7 +26,6 @@ impl Shared {
                 Ok(false) => Err(SearchError::NoIndex),
                 Err(error) => Err(error),
             },
-            Task::Find(spec) => self.find(spec, SearchOptions::default()).await.map(Outcome::Found),
             Task::Search(spec, options) => self.find(spec, options).await.map(Outcome::Found),
             Task::Rebuild => self.continue_rebuild().await.map(Outcome::Changed),
             Task::Change(changes) => self.write_locally(changes.into()).await,
@@ -70,13 +68,10 @@ impl Shared {
         // A remote node must include the writes that this process made through other nodes. The local copy includes
         // them anyway.
         let spec = QuerySpec { changes: self.changed.mark().changes, ..spec };
-        let request = Request(match options == SearchOptions::default() {
-            true => Task::Find(spec),
-            false => Task::Search(spec, options.clone()),
-        });
+        let request = Request(Task::Search(spec, options));
         match (self.forward(&request).await?, request.0) {
             (Some(Answer(Outcome::Found(found))), _) => Ok(found),
-            (None, Task::Find(spec) | Task::Search(spec, _)) => {
+            (None, Task::Search(spec, options)) => {
                 self.find(QuerySpec { changes: 0, ..spec }, options).await
             }
             (answer, _) => Err(unexpected_response(answer)),

@@ -6,16 +6,13 @@ use kvs_core::env::blocking;
 
 use crate::error::{Result, SearchError};
 use crate::published::current;
-use crate::request::{Request, Task};
+use crate::request::Request;
 use crate::shared::Shared;
-use crate::spec::QuerySpec;
 
 impl Shared {
     /// Rewrites the segments with deleted documents if this process writes the index, and deletes the local copies of old segments.
     pub(crate) async fn purge(self: &Arc<Self>) -> Result<()> {
-        if !self.is_standby()
-            && self.forward(&Request(Task::Find(QuerySpec::default()))).await?.is_none()
-        {
+        if !self.is_standby() && self.forward(&Request::probe()).await?.is_none() {
             self.follow(true).await?;
             if self.latest().await?.searcher.segment_readers().iter().any(|it| it.has_deletes()) {
                 self.merge_deletes().await?;

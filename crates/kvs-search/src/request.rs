@@ -18,12 +18,12 @@ pub struct Request(pub(crate) Task);
 /// A wire format: add new variants only at the end.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Task {
-    Find(QuerySpec),
+    /// Tests whether the index exists, without downloading it. The reply has no hits.
+    Probe,
     Change(Vec<Change>),
     Verify,
     /// Changes from the source that the index follows.
     Follow(Moment, Vec<Change>),
-    /// Like `Find`, with options that earlier releases don't know.
     Search(QuerySpec, SearchOptions),
     /// Starts or awaits a rebuild.
     Rebuild,
@@ -66,9 +66,9 @@ pub trait Remote: Send + Sync + 'static {
 }
 
 impl Request {
-    /// Returns an empty query, which only tests whether the index exists.
+    /// Returns a request that only tests whether the index exists.
     pub(crate) fn probe() -> Self {
-        Self(Task::Find(QuerySpec::default()))
+        Self(Task::Probe)
     }
 
     /// Returns whether the request is read-only.
@@ -136,12 +136,12 @@ mod tests {
         let put = Change::Put { key: "k".to_owned(), record: "{}".to_owned() };
         let delete = Change::Delete { key: "k".to_owned() };
         for (task, bytes) in [
-            (Task::Find(spec), &b"\x00\x01q\x0a\x01\x01\x01s\x01\x01\x01c\x00\x09"[..]),
+            (Task::Probe, &b"\x00"[..]),
             (Task::Change(vec![put, delete.clone()]), b"\x01\x02\x00\x01k\x02{}\x01\x01k"),
             (Task::Verify, b"\x02"),
             (
-                Task::Search(QuerySpec::default(), options),
-                b"\x04\0\0\0\0\0\0\0\0\x01\x01\x01w\0\0\x80\x3f\x01\x01t\x01\x01f\x01\x01\x02\x01k\0",
+                Task::Search(spec, options),
+                b"\x04\x01q\x0a\x01\x01\x01s\x01\x01\x01c\x00\x09\x01\x01\x01w\0\0\x80\x3f\x01\x01t\x01\x01f\x01\x01\x02\x01k\0",
             ),
             (Task::Rebuild, b"\x05"),
             (Task::CatchUp, b"\x06"),

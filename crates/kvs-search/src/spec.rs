@@ -14,7 +14,7 @@ pub const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of facet counts per field. The most frequent keywords are returned.
 pub const COUNTS_MAX: usize = 1_000;
 
-/// A query and its options.
+/// A query, and what its reply holds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct QuerySpec {
     pub(crate) query: String,
@@ -31,7 +31,7 @@ pub(crate) struct QuerySpec {
     pub(crate) hashes: Option<Box<HashQuery>>,
 }
 
-/// The options that [`QuerySpec`] lacks, because its encoding is fixed by earlier releases.
+/// How a query matches and ranks documents.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SearchOptions {
     /// Whether the query is typed text, without syntax.

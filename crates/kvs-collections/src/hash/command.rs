@@ -66,8 +66,8 @@ pub enum HashCommand {
     },
     /// Deletes the hash in one write, and returns [`HashCleared`].
     Clear {
-        /// A cursor from an earlier release, which deleted large hashes in steps. With one, the command does nothing.
-        after: Option<Bytes>,
+        /// Always 0. It is part of the digests that idempotency keys have stored.
+        reserved: u8,
     },
     /// Changes the hash's expiry time. Returns whether it did.
     Expire {
@@ -185,10 +185,9 @@ impl Operation for HashCommand {
             Self::IncrementFloat { field, by } => {
                 Output::new(hash.increment_float(&field.0, &by.0).await?)
             }
-            Self::Clear { after: None } => {
+            Self::Clear { .. } => {
                 Output::new(HashCleared { fields: hash.clear().await?, after: None })
             }
-            Self::Clear { after: Some(_) } => Output::new(HashCleared::default()),
             Self::Expire { expiry, condition } => {
                 Output::new(hash.expire(expiry, condition, clock.now_ms()).await?)
             }

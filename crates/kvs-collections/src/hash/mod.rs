@@ -45,7 +45,7 @@ const LAYOUT: RowLayout = RowLayout {
 pub struct HashCleared {
     /// The number of fields that the hash had.
     pub fields: u64,
-    /// Always `None`. Earlier releases deleted a large hash in steps, and returned the cursor for the next one.
+    /// Always `None`. It is part of the replies that idempotency keys have stored.
     pub after: Option<Bytes>,
 }
 

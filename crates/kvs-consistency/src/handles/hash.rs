@@ -188,7 +188,7 @@ impl<V: Value> Hash<V> {
     /// Deletes the hash in one write, and returns how many fields it had. The garbage collector deletes the rows of a
     /// large hash later.
     pub async fn clear(&self) -> Result<u64> {
-        Ok(self.run::<HashCleared>(HashCommand::Clear { after: None }).await?.fields)
+        Ok(self.run::<HashCleared>(HashCommand::Clear { reserved: 0 }).await?.fields)
     }
 
     /// Changes the hash's expiry time if `condition` holds. Returns `false` if it doesn't, or if the hash doesn't

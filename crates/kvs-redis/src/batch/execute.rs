@@ -379,7 +379,7 @@ async fn run_steps(
                 };
                 reply.append_response(result);
             }
-            Step::Once(_) | Step::User(_) | Step::Pipelined => {
+            Step::Once(_) | Step::User(_) => {
                 return Err(ErrorReply::unsupported());
             }
         }

@@ -13,13 +13,9 @@
 //! ```
 //! The first byte is the version. The header and the refusal are encoded with postcard. Messages and replies carry
 //! their own version ([`Value`](kvs_core::Value)).
-//!
-//! [`Cause::Fenced`] travels as a [`Cause::NotApplied`] whose reason is exactly the message of [`DbaError::Fenced`], because
-//! earlier releases know it only in that form.
 
 use std::time::Duration;
 
-use kvs_core::DbaError;
 use kvs_core::internal::binary;
 use kvs_rng::identity::NodeId;
 use serde::{Deserialize, Serialize};
@@ -67,26 +63,6 @@ pub(super) struct Refused {
     pub(super) owner: Option<NodeId>,
 }
 
-impl Refused {
-    /// Returns the refusal as it is sent.
-    fn to_wire(&self) -> Self {
-        let cause = match &self.cause {
-            Cause::Fenced => Cause::NotApplied { reason: DbaError::Fenced.to_string() },
-            cause => cause.clone(),
-        };
-        Self { cause, owner: self.owner }
-    }
-
-    /// The inverse of [`to_wire`](Self::to_wire).
-    fn classified(self) -> Self {
-        let cause = match self.cause {
-            Cause::NotApplied { reason } if reason == DbaError::Fenced.to_string() => Cause::Fenced,
-            cause => cause,
-        };
-        Self { cause, owner: self.owner }
-    }
-}
-
 impl<'a> Request<'a> {
     pub(super) fn to_bytes(&self) -> Result<Vec<u8>, String> {
         let mut bytes = Vec::with_capacity(64 + self.header.entity.len() + self.message.len());
@@ -114,7 +90,7 @@ impl Response {
             Self::Refused(refused) => {
                 bytes.push(REFUSED);
                 // A failure leaves a truncated response, which the receiver rejects.
-                let _ = binary::write(&refused.to_wire(), &mut bytes);
+                let _ = binary::write(refused, &mut bytes);
             }
         }
         bytes
@@ -124,7 +100,7 @@ impl Response {
         match versioned(bytes)? {
             [REPLY, reply @ ..] => Ok(Self::Reply(reply.to_vec())),
             [REFUSED, rest @ ..] => match binary::take(rest) {
-                Ok((refused, [])) => Ok(Self::Refused(Refused::classified(refused))),
+                Ok((refused, [])) => Ok(Self::Refused(refused)),
                 Ok((_, rest)) => Err(format!("response: {} bytes are left over", rest.len())),
                 Err(error) => Err(format!("response: {error}")),
             },
@@ -193,26 +169,12 @@ mod tests {
             (Cause::Encode { detail: text() }, vec![9, 1, b'x']),
             (Cause::ReplyTooLarge { found: 2, limit: 1 }, vec![10, 2, 1]),
             (Cause::Reply { detail: text() }, vec![11, 1, b'x']),
+            (Cause::Fenced, vec![12]),
         ];
         for (cause, bytes) in causes {
             let expected: Vec<u8> = [1, 1].into_iter().chain(bytes).chain([0]).collect();
             assert_eq!(refused(cause), expected);
         }
-    }
-
-    #[test]
-    fn a_fence_travels_as_its_message() {
-        let sent = "command: the owner of the bucket is busy: a command is copying or replacing this large key; \
-                    nothing was changed";
-        let refused = |cause| Response::Refused(Refused { cause, owner: None });
-        let bytes = refused(Cause::NotApplied { reason: sent.to_owned() }).to_bytes();
-        assert_eq!(refused(Cause::Fenced).to_bytes(), bytes);
-        assert_eq!(Response::from_bytes(&bytes).unwrap(), refused(Cause::Fenced));
-
-        // A key may have that message as its name.
-        let moved = DbaError::NotOwner { name: sent.to_owned(), owner: None };
-        let moved = refused(Cause::NotApplied { reason: moved.to_string() });
-        assert_eq!(Response::from_bytes(&moved.to_bytes()).unwrap(), moved);
     }
 
     #[test]

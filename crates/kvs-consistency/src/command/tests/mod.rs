@@ -260,7 +260,7 @@ fn fixture() -> Vec<(Command, Vec<u8>)> {
             hash(HashCommand::Increment { field: field(), by: -2, integers: Integers::Encoded }),
             vec![1, 15, 6, 1, b'f', 3, 0],
         ),
-        (hash(HashCommand::Clear { after: Some(field()) }), vec![1, 15, 7, 1, 1, b'f']),
+        (hash(HashCommand::Clear { reserved: 0 }), vec![1, 15, 7, 0]),
         (
             hash(HashCommand::Expire {
                 expiry: Expiry::AtMs(300),
