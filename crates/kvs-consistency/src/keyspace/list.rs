@@ -138,8 +138,7 @@ pub fn checked_listing(
 
 /// Fails if a move of database 0 makes a finished listing of `prefix` misleading. Jobs and listings of all databases always pass.
 ///
-/// Only a node knows the state, so this lists `NO_PART`. That needs no other right than the listing, and older nodes reply with an
-/// empty page.
+/// Only a node knows the state, so this lists `NO_PART`. That needs no other right than the listing.
 pub async fn check_listing(entities: &Executor, prefix: &[u8], is_empty: bool) -> Result<()> {
     if entities.hides_databases() {
         let after = if is_empty { Vec::new() } else { vec![0] };

@@ -1,6 +1,6 @@
 //! The wire format of a [`Failure`].
 //!
-//! The variants for particular data types are a released format. The errors of a new data type travel as
+//! The variants for particular data types are part of stored replies. The errors of a new data type travel as
 //! [`WireError::Refused`].
 
 use std::collections::BTreeSet;

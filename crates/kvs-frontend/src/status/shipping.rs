@@ -1,4 +1,4 @@
-//! The status of a continuous backup and of a standby, as the ports report it. Fields that release 0.1.2 lacks are optional.
+//! The status of a continuous backup and of a standby, as the ports report it.
 
 use kvs::archive::shipping;
 use serde::{Deserialize, Serialize};

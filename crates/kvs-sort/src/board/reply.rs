@@ -85,7 +85,7 @@ pub struct Submitted<S = Vec<Number>> {
     pub keep_displaced: bool,
 }
 
-/// The results of a submit, followed by their displaced data, which the released encoding of [`Submitted`] lacks.
+/// The results of a submit, followed by their displaced data, which the stored encoding of [`Submitted`] lacks.
 #[derive(Serialize, Deserialize)]
 pub struct WithDisplaced(Vec<Submitted>, Vec<Option<Bytes>>);
 

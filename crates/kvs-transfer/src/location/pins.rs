@@ -1,8 +1,7 @@
 //! Pins, which keep retention from deleting a scheduled backup.
 //!
 //! A pin is an empty file beside its archive: `.ARCHIVE.pin`, `.ARCHIVE.until-TIME.pin` or `.ARCHIVE.until-TIME.auto.pin`. Its name says
-//! everything, so a listing that shows an archive also shows its pins, whichever account has created them. The leading dot keeps
-//! `kvs dump list` of release 0.1.2 from showing a pin as the newest archive.
+//! everything, so a listing that shows an archive also shows its pins, whichever account has created them.
 
 use std::fmt;
 

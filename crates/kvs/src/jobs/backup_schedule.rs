@@ -1,7 +1,7 @@
 //! The job that chooses the node which starts the scheduled backups.
 //!
 //! A backup can take hours, so it runs outside the job's attempts, and continues if another node becomes active. Its claim in the
-//! shared state keeps a second backup from starting, also on a node of release 0.1.2, which knows no heartbeats.
+//! shared state keeps a second backup from starting.
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,7 +1,6 @@
 //! The file with a node's copy of the users.
 //!
-//! One flipped bit in it could open the ports to everyone, so it has a checksum. That is in a second file, because releases before
-//! 0.1.3 reject trailing bytes.
+//! One flipped bit in it could open the ports to everyone, so it has a checksum, in a second file.
 
 use std::fs;
 use std::io::{self, ErrorKind, Write};

@@ -1,6 +1,6 @@
 //! The value of the register that coordinates scheduled backups, and when a backup is due.
 //!
-//! Nodes of release 0.1.2 rewrite the value without the fields that they don't know, so those are optional.
+//! The fields that release 0.1.2 didn't store are optional.
 
 use serde::{Deserialize, Serialize};
 

@@ -24,7 +24,7 @@ pub struct WriteStop {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Primary {
-    /// How the ring's chain began, unless a node of an older release has begun another since.
+    /// How the ring's chain began, unless an earlier release began it.
     pub(super) origin: Option<Origin>,
     /// The last processes that have shipped, oldest first. A copy of the ring doesn't know those that came after it.
     pub(super) writers: Vec<u64>,
