@@ -31,6 +31,8 @@ pub(super) struct Receipt {
     length: u64,
     /// The [periods](Importer::periods) that got those rows.
     periods: String,
+    /// The number of rows to write, which options such as `totals` change.
+    total: u64,
 }
 
 impl Receipt {
@@ -48,8 +50,8 @@ impl Receipt {
         Ok(Self {
             rows: self.rows + rows as u64,
             added: self.added + added,
-            length: self.length,
             periods: periods.to_owned(),
+            ..*self
         })
     }
 
@@ -74,7 +76,7 @@ impl Receipts {
         importer: &impl Importer,
         total: u64,
     ) -> Result<(Self, Receipt)> {
-        let (source, reading) = (job.input.source.clone(), reading(job, importer, total));
+        let (source, reading) = (job.input.source.clone(), reading(job, importer));
         let digest = blocking(move || digest(&source, &reading)).await;
         let digest = digest.map_err(|error| Failure::input(job.input.source.name(), error))?;
         let key = IdempotencyKey::new(format!("import/{digest:032x}"))?;
@@ -84,11 +86,13 @@ impl Receipts {
         let start = match this.stored.clone() {
             Some(earlier) => {
                 let length = importer.length().await?;
-                start(job, earlier, total, length, importer.periods())?
+                // A queue is also empty once its consumers have taken the rows.
+                let is_cleared = length == 0 && importer.ranking().is_some();
+                start(job, earlier, total, (length, is_cleared), importer.periods())?
             }
             None => Receipt::default(),
         };
-        Ok((this, start))
+        Ok((this, Receipt { total, ..start }))
     }
 
     /// Writes `items`, which follow those of `before`, and their receipt in one transaction. Returns that receipt.
@@ -131,13 +135,21 @@ impl Receipts {
 }
 
 /// Decides where to start after an `earlier` import of the same file, into an entity that now has this `length` and these `periods`.
-fn start(job: &Job, earlier: Receipt, total: u64, length: u64, periods: &str) -> Result<Receipt> {
+fn start(
+    job: &Job,
+    earlier: Receipt,
+    total: u64,
+    (length, is_cleared): (u64, bool),
+    periods: &str,
+) -> Result<Receipt> {
     let (name, rows, options) = (&job.name, earlier.rows, &job.options);
-    if rows >= total {
-        return match options.again || length == 0 {
+    // With other rows, the earlier position means nothing.
+    if rows >= earlier.total || earlier.total != total {
+        let part = if rows < earlier.total { " in part, with other options" } else { "" };
+        return match options.again || is_cleared {
             true => Ok(Receipt::default()),
             false => Err(job.input.refused(format!(
-                "this file was already imported into {name:?}; to add its records a second time, pass --again"
+                "this file was already imported into {name:?}{part}; to add its records a second time, pass --again"
             ))),
         };
     }
@@ -165,7 +177,7 @@ fn start(job: &Job, earlier: Receipt, total: u64, length: u64, periods: &str) ->
 }
 
 /// Describes which parts of the file are imported. The same file with other columns is another import.
-fn reading(job: &Job, importer: &impl Importer, total: u64) -> String {
+fn reading(job: &Job, importer: &impl Importer) -> String {
     let columns: Vec<String> = match importer.ranking() {
         Some(ranking) => [ranking.member].into_iter().chain(ranking.scores).collect(),
         None => {
@@ -178,7 +190,7 @@ fn reading(job: &Job, importer: &impl Importer, total: u64) -> String {
         }
     };
     let path = job.options.read.records.as_deref().unwrap_or_default();
-    format!("{total}\n{path}\n{}\n", columns.join("\n").to_lowercase())
+    format!("{path}\n{}\n", columns.join("\n").to_lowercase())
 }
 
 fn digest(source: &Source, reading: &str) -> std::io::Result<u128> {
@@ -201,10 +213,11 @@ mod tests {
 
     #[test]
     fn the_format_is_stable() {
-        let receipt = Receipt { rows: 300, added: 2, length: 7, periods: "all".to_owned() };
-        assert_eq!(receipt.to_bytes().unwrap(), b"\x01\x01\xAC\x02\x02\x07\x03all");
+        let receipt =
+            Receipt { rows: 300, added: 2, length: 7, periods: "all".to_owned(), total: 9 };
+        assert_eq!(receipt.to_bytes().unwrap(), b"\x01\x01\xAC\x02\x02\x07\x03all\x09");
         let source = Source::spool("file", b"value\na\n".as_slice()).unwrap();
-        let expected = xxhash_rust::xxh3::xxh3_128(b"1\n\n\nvalue\na\n");
-        assert_eq!(digest(&source, "1\n\n\n").unwrap(), expected);
+        let expected = xxhash_rust::xxh3::xxh3_128(b"\n\nvalue\na\n");
+        assert_eq!(digest(&source, "\n\n").unwrap(), expected);
     }
 }

@@ -122,3 +122,21 @@ async fn the_user_decides_if_a_period_has_closed_since_the_interruption() {
     read(&kvs, "board", &file(), ImportOptions { resume: true, ..adding("board") }).await.unwrap();
     assert_eq!(board.top(0).await.unwrap().period.members, ROWS - first.members);
 }
+
+#[tokio::test]
+async fn other_rows_of_a_file_or_a_drained_queue_need_the_flag() {
+    let (kvs, text) = (Kvs::memory(), "member,score,value\nann,9,a\nbob,4,b\nTotal,13,\n");
+    let with = |totals| {
+        let mut options = adding("zset");
+        options.rows.totals = Some(totals);
+        options
+    };
+    read(&kvs, "points", text, with(TotalRows::Keep)).await.unwrap();
+    let refused = read(&kvs, "points", text, with(TotalRows::Skip)).await.unwrap_err();
+    assert!(refused.to_string().contains("--again"), "{refused}");
+
+    read(&kvs, "jobs", "value\na\n", adding("list")).await.unwrap();
+    kvs.entities().remove("jobs", &CallOptions::default()).await.unwrap();
+    let refused = read(&kvs, "jobs", "value\na\n", adding("list")).await.unwrap_err();
+    assert!(refused.to_string().contains("--again"), "{refused}");
+}
