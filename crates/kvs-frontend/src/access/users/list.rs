@@ -17,6 +17,8 @@ use super::user::{DEFAULT, Origin, User};
 const UNSALTED: u8 = 1;
 /// The first byte of an encoded list in which each user is followed by its passwords.
 const SALTED: u8 = 2;
+/// Like [`SALTED`], for a list that allows anonymous access although it has an admin. In the earlier versions that needed no grant.
+const GRANTED: u8 = 3;
 /// The encoded list of a ring that never had users.
 pub(super) const BLANK: &[u8] = &[UNSALTED, 0, 0];
 /// The maximum size of the encoded list, which is enough for about 10,000 users.
@@ -193,10 +195,12 @@ impl UserList {
 
     pub(super) fn encode(&self) -> Result<Vec<u8>, ChangeError> {
         let users = self.users.values().map(Arc::as_ref);
-        let bytes = if self.has_salted_hashes() {
+        let is_granted = !self.is_default_disabled && self.has_admin();
+        let bytes = if is_granted || self.has_salted_hashes() {
+            let version = if is_granted { GRANTED } else { SALTED };
             let users =
                 users.map(|it| (User { passwords: Vec::new(), ..it.clone() }, &it.passwords));
-            binary::append(&(self.is_default_disabled, Vec::from_iter(users)), vec![SALTED])
+            binary::append(&(self.is_default_disabled, Vec::from_iter(users)), vec![version])
         } else {
             binary::append(&(self.is_default_disabled, Vec::from_iter(users)), vec![UNSALTED])
         };
@@ -207,7 +211,7 @@ impl UserList {
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, DbaError> {
         let (is_default_disabled, users): (bool, Vec<User>) = match bytes {
             [UNSALTED, body @ ..] => decode_all(body)?,
-            [SALTED, body @ ..] => {
+            [SALTED | GRANTED, body @ ..] => {
                 let (flag, users): (bool, Vec<(User, Vec<PasswordHash>)>) = decode_all(body)?;
                 let join = |(user, passwords)| User { passwords, ..user };
                 (flag, users.into_iter().map(join).collect())
@@ -217,6 +221,7 @@ impl UserList {
         let users = users.into_iter().map(|user| (user.name.clone(), Arc::new(user)));
         let mut list = Self { is_default_disabled, users: users.collect() };
         list.reserve_homes();
+        list.is_default_disabled |= bytes.first() != Some(&GRANTED) && list.has_admin();
         Ok(list)
     }
 }

@@ -219,6 +219,24 @@ fn the_format_is_stable() {
 }
 
 #[test]
+fn a_stored_admin_ends_anonymous_access_unless_that_was_granted() {
+    let mut list = UserList::default();
+    set(&mut list, "ops", "on >pw ~* +@all").unwrap();
+    let granted = list.encode().unwrap();
+    assert!(granted.starts_with(b"\x03\0\x01\x03ops"));
+    assert_eq!(UserList::decode(&granted).unwrap(), list);
+
+    set(&mut list, "default", "off").unwrap();
+    let mut first = list.encode().unwrap();
+    assert!(first.starts_with(&[1, 1]));
+    first[1] = 0;
+    // 0.1.3 left `default` enabled beside an admin, in both of its versions.
+    for stored in [first, [&[2], &granted[1..]].concat()] {
+        assert_eq!(UserList::decode(&stored).unwrap(), list);
+    }
+}
+
+#[test]
 fn logins_follow_changes() {
     let users = Users::from(Passwords::default());
     users.set_for_test("app", "on >old >new ~* +@all");
