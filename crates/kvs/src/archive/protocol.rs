@@ -251,7 +251,21 @@ mod node {
     fn check_takeover(node: &Node, keys: &Loading) -> Result<()> {
         let layout = node.layout();
         let incomplete = layout.as_ref().and_then(|it| it.states().loading());
+        let is_full =
+            layout.as_ref().and_then(|it| it.saver()).is_some_and(|it| it.is_full_restore());
+        let refused = |reason| DbaError::Ring {
+            operation: "restore",
+            reason,
+            outcome: Outcome::NotApplied,
+            is_retryable: false,
+        };
         let (what, name) = match incomplete {
+            // The upgrade has closed all keys for a partial restore.
+            Some(Loading::All) if !is_full && *keys != Loading::All => {
+                let reason = "an older release has left a partial restore unfinished, and didn't record its keys; restore all \
+                    data with --replace, or run `kvs dump abort` and then repeat that restore";
+                return Err(refused(reason.to_owned()));
+            }
             Some(Loading::Prefix(prefix)) => ("prefix", prefix),
             Some(Loading::Name(name)) => ("key", name),
             // The layout lets only a full restore follow a full one.
@@ -266,11 +280,10 @@ mod node {
         if is_included {
             return Ok(());
         }
-        let (key, outcome) = (key.escape_ascii(), Outcome::NotApplied);
-        let reason = format!(
+        let key = key.escape_ascii();
+        Err(refused(format!(
             "a restore of the {what} '{key}' in database {database} was interrupted; repeat it first, or keep the incomplete data with `kvs dump abort`"
-        );
-        Err(DbaError::Ring { operation: "restore", reason, outcome, is_retryable: false })
+        )))
     }
 
     fn record_key(key: Key) -> RecordKey {

@@ -607,6 +607,27 @@ mod cluster {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    async fn only_a_full_restore_follows_a_partial_one_of_unknown_keys() {
+        let directory = tempfile::tempdir().unwrap();
+        let (kvs, path) = (start_node(directory.path()).await, directory.path().join("zip"));
+        kvs.put("a/1", &1).await.unwrap();
+        kvs.save(&path, |_| {}).await.unwrap();
+        // An upgrade leaves this state if the restore didn't record its keys.
+        let node = kvs.node().unwrap();
+        node.begin_restore(7, "a test", true).await.unwrap();
+        node.set_loading(7, Some(kvs::cluster::Loading::All)).await.unwrap();
+        node.interrupt_restore(7).await.unwrap();
+
+        let replace = || RestoreOptions::default().replace(true);
+        let error = kvs.restore(&path, &replace().prefix("a/"), |_| {}).await.unwrap_err();
+        assert!(error.to_string().contains("didn't record its keys"), "{error}");
+        kvs.get::<i32>("b/1").await.unwrap_err();
+        kvs.restore(&path, &replace(), |_| {}).await.unwrap();
+        assert_eq!(kvs.get("a/1").await.unwrap(), Some(1));
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     async fn a_rebuilt_cluster_gets_the_users_of_an_archive_only_once() {
         use RestoredUsers::{Kept, Loaded, Replaced};
 
