@@ -72,3 +72,15 @@ async fn a_member_who_returned_before_the_backup_stays() {
     go_back(&kvs, &archive).await;
     assert_eq!(board.len().await.unwrap(), 0);
 }
+
+#[tokio::test]
+async fn a_transaction_refuses_an_erasure_that_it_could_not_log() {
+    let kvs = Kvs::memory();
+    let board = kvs.board::<String, i64>("cup", &Rules::default()).await.unwrap();
+    board.add("ann", 1).await.unwrap();
+    let step = kvs.transaction(["cup"]).await.unwrap();
+    let error = step.existing_board::<String, i64>("cup").erase("ann").await.unwrap_err();
+    assert!(error.to_string().contains("after the commit"), "{error}");
+    step.commit().await.unwrap();
+    assert_eq!(board.len().await.unwrap(), 1);
+}

@@ -84,17 +84,22 @@ where
     /// Removes a member, its data and its tier from all periods, closed ones too, and returns the readable ones that had it. Repeat the
     /// call after a failure. [`Boards::erase_all`](super::Boards::erase_all) covers many boards.
     ///
-    /// Unless this runs in a transaction, the store remembers the erasure, and repeats it after restoring an older backup.
+    /// The store remembers the erasure, and repeats it when it restores an older backup.
+    ///
+    /// # Errors
+    /// [`Refused`](BoardError::Refused) in a transaction, which can't reach the log of erasures.
     pub async fn erase<Q: KeyOf<M> + Sync + ?Sized>(&self, member: &Q) -> Result<Vec<Period>> {
+        if self.executor.router().is_transaction() {
+            let problem = "erase can't run in a transaction, because a restore would bring the member back; nothing was \
+                changed. Call it after the commit";
+            return Err(self.refused(BoardRefusal::Invalid { problem: problem.to_owned() }));
+        }
         let member = OrderedBytes::new(member)?;
         let step = BoardCommand::Erase { member: member.clone() };
         let first = self.run(step.clone()).await?;
         let periods = self.remaining_steps(&step, first).await?;
-        // A transaction can't reach the log, and may still be aborted.
-        if !self.executor.router().is_transaction() {
-            let recorded = Box::pin(self.record_erasure(&member)).await;
-            recorded.map_err(|error| BoardError::from(error).partly_done())?;
-        }
+        let recorded = Box::pin(self.record_erasure(&member)).await;
+        recorded.map_err(|error| BoardError::from(error).partly_done())?;
         Ok(periods)
     }
 

@@ -97,7 +97,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(correct)),
         Command::new("BOARD.ERASE", 3, "key member",
             "Removes a member from all periods, closed ones too.",
-            &[Write], &[key(1, &[RW, Delete])], run!(erase)),
+            &[Write, NoMulti], &[key(1, &[RW, Delete])], run!(erase)),
         Command::new("BOARD.SETDATA", -4, "key member data [PERIOD period]",
             "Replaces a member's data without changing a score.",
             &[Write, DenyOom], &[key(1, &[RW, Update])], run!(set_data)),
