@@ -70,7 +70,8 @@ mod tests {
             ("g/1/c", false, "g/1/c"),
             ("g/d/1", false, ""),
         ] {
-            let erasure = Erasure::new(kvs.entities(), name.as_bytes(), is_prefix, "ann");
+            let erasure =
+                Erasure::new(kvs.entities(), name.as_bytes(), is_prefix, "ann").await.unwrap();
             let parts = allowed_part(&user, &erasure).into_iter().map(|it| {
                 format!("{}{}", it.name.escape_ascii(), if it.is_prefix { "*" } else { "" })
             });

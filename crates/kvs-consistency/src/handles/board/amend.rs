@@ -106,7 +106,7 @@ where
     async fn record_erasure(&self, member: &OrderedBytes) -> kvs_core::Result<()> {
         let (name, options) = (self.entity.name(), self.entity.options());
         let text = member_text(self.executor.shapes(name, options).await?.as_ref(), member);
-        let erasure = Erasure::new(&self.executor, name, false, &text);
+        let erasure = Erasure::new(&self.executor, name, false, &text).await?;
         Erasure::record(&self.executor, &[erasure], options).await
     }
 

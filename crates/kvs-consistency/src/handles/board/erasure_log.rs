@@ -5,6 +5,7 @@
 use kvs_collections::set::SetCommand;
 use kvs_core::codec::Bytes;
 use kvs_core::{CallOptions, Database, Result, Value};
+use kvs_macros::boxed;
 use serde::{Deserialize, Serialize};
 
 use crate::executor::Executor;
@@ -12,6 +13,9 @@ use crate::registry::Command;
 
 /// The stored name of the log: the empty key of database 12, which no client can name.
 pub const ERASURES: &[u8] = b"\xFF\xFFkvsdb\x0C";
+
+/// The number of entries that one request reads.
+const PAGE: usize = 1_000;
 
 pub(super) type Hash = [u8; 16];
 
@@ -26,21 +30,31 @@ pub struct Erasure {
     pub name: Vec<u8>,
     /// Whether `name` is a prefix.
     pub is_prefix: bool,
-    /// Erasures that named the same keys share a salt, so that a restore needn't hash each member once for each erasure.
+    /// Random. The entries of a log share it, so that a restore needn't hash each member once for each erasure.
     pub(super) salt: Hash,
     pub(super) hash: Hash,
 }
 
 impl Erasure {
     /// Describes the erasure of `member`, as text, from keys in the database of `executor`.
-    pub fn new(executor: &Executor, name: &[u8], is_prefix: bool, member: &str) -> Self {
+    #[boxed]
+    pub async fn new(
+        executor: &Executor,
+        name: &[u8],
+        is_prefix: bool,
+        member: &str,
+    ) -> Result<Self> {
         // The handles of database 0 also take the stored names of other databases.
         let stored = executor.selected().qualify(name);
         let (database, name) = Database::split(&stored);
-        let salt = hash(&Hash::default(), &stored);
-        let id = executor.router().env().cloned().unwrap_or_default().random.next_u64();
-        let hash = hash(&salt, member.as_bytes());
-        Self { id, database, name: name.to_vec(), is_prefix, salt, hash }
+        let random = executor.router().env().cloned().unwrap_or_default().random;
+        let mut salt = Hash::default();
+        match Self::read(executor, 1).await?.first() {
+            Some(earlier) => salt = earlier.salt,
+            None => random.fill(&mut salt),
+        }
+        let (id, hash) = (random.next_u64(), hash(&salt, member.as_bytes()));
+        Ok(Self { id, database, name: name.to_vec(), is_prefix, salt, hash })
     }
 
     /// Returns this erasure for fewer keys.
@@ -69,15 +83,21 @@ impl Erasure {
 
     /// Reads the log.
     pub async fn all(executor: &Executor) -> Result<Vec<Self>> {
+        Self::read(executor, usize::MAX).await
+    }
+
+    /// Reads the log until it has at least `count` entries. A user gets only those of its own keys, so a page may be empty.
+    #[boxed]
+    async fn read(executor: &Executor, count: usize) -> Result<Vec<Self>> {
         let log = executor.all_databases().set::<Vec<u8>>(ERASURES);
-        let (mut erasures, mut cursor) = (Vec::new(), Some(0));
+        let (mut erasures, mut cursor, mut limit) = (Vec::new(), Some(0), count.min(PAGE));
         // The log only grows, so its pages need no snapshot.
-        while let Some(from) = cursor {
-            let (entries, next) = log.scan(from, 1_000).await?;
+        while let Some(from) = cursor.filter(|_| erasures.len() < count) {
+            let (entries, next) = log.scan(from, limit).await?;
             for entry in entries {
                 erasures.push(Self::from_bytes(&entry)?);
             }
-            cursor = next;
+            (cursor, limit) = (next, PAGE);
         }
         Ok(erasures)
     }
@@ -91,7 +111,29 @@ pub(super) fn hash(salt: &Hash, bytes: &[u8]) -> Hash {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use kvs_core::entity::LocalEntities;
+    use kvs_core::env::Env;
+    use kvs_core::{RowKind, Store};
+
     use super::*;
+
+    #[tokio::test]
+    async fn each_log_has_one_random_salt() {
+        let mut salts = Vec::new();
+        for _store in 0..2 {
+            let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+            let kvs = Executor::local(Arc::new(store), Env::system());
+            for prefix in ["a/", "b/"] {
+                kvs.boards::<String, i64>().erase_all(prefix, "ann").await.unwrap();
+            }
+            let log = Erasure::all(&kvs).await.unwrap();
+            assert_eq!(log[0].salt, log[1].salt);
+            salts.push(log[0].salt);
+        }
+        assert_ne!(salts[0], salts[1]);
+    }
 
     #[test]
     fn the_format_is_frozen() {

@@ -84,10 +84,10 @@ where
         member: &Q,
     ) -> Result<Memberships> {
         let (prefix, (member, text)) = (prefix.as_ref().to_vec(), Self::encode_member(member)?);
+        let log = [Erasure::new(&self.executor, &prefix, true, &text).await?];
         let names = self.executor.names_unless_moved(prefix.clone()).await?;
         let (report, result) = self.walk(names, member, &text, true).await;
         result.map_err(|error| report.interrupted_by(error))?;
-        let log = [Erasure::new(&self.executor, &prefix, true, &text)];
         self.finish_erasure(self.executor.names(&prefix), &prefix, &text, &log, &|_| true).await?;
         Ok(report)
     }

@@ -208,6 +208,8 @@ impl<'a> Walk<'a> {
     #[boxed]
     pub async fn erase_all(self) -> Result<Memberships, BoardError> {
         let may_write = |name: &[u8]| self.may_write(name);
+        let log =
+            self.allowed_part(Erasure::new(self.entities, self.prefix, true, self.member).await?);
         let mut denied = Vec::new();
         #[cfg(feature = "server")]
         if self.user.is_some() {
@@ -216,7 +218,6 @@ impl<'a> Walk<'a> {
         }
         let boards = self.run(true, may_write).await?;
         let (handle, names) = (handle(self.entities), self.names());
-        let log = self.allowed_part(Erasure::new(self.entities, self.prefix, true, self.member));
         let feeds =
             handle.finish_erasure(names, self.prefix, self.member, &log, &may_write).await?;
         denied.extend(feeds.into_iter().map(Content::Bytes));
