@@ -72,9 +72,9 @@ pub(super) fn in_header<'a>(name: &[u8], header: &'a [u8]) -> Option<&'a [u8]> {
     has_users(list).then_some(list)
 }
 
-/// Removing the last user leaves a list with only its version, an enabled `default`, and a count of 0.
+/// Removing the last user leaves a list that starts with its version, an enabled `default`, and a count of 0.
 fn has_users(list: &[u8]) -> bool {
-    !matches!(list, [_, 0, 0])
+    !matches!(list, [_, 0, 0, ..])
 }
 
 impl Kvs {

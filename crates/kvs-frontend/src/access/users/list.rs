@@ -17,8 +17,8 @@ use super::user::{DEFAULT, Origin, User};
 const UNSALTED: u8 = 1;
 /// The first byte of an encoded list in which each user is followed by its passwords.
 const SALTED: u8 = 2;
-/// Like [`SALTED`], for a list that allows anonymous access although it has an admin. In the earlier versions that needed no grant.
-const GRANTED: u8 = 3;
+/// Like [`SALTED`], and followed by the home databases. Only this version allows anonymous access beside an admin.
+const EXTENDED: u8 = 3;
 /// The encoded list of a ring that never had users.
 pub(super) const BLANK: &[u8] = &[UNSALTED, 0, 0];
 /// The maximum size of the encoded list, which is enough for about 10,000 users.
@@ -60,6 +60,8 @@ pub struct UserList {
     /// Whether nodes without a password file refuse clients that don't authenticate.
     pub(super) is_default_disabled: bool,
     pub(super) users: BTreeMap<String, Arc<User>>,
+    /// One bit for each database that is or was a home. A former home may still have its user's data.
+    homes: u16,
 }
 
 impl UserList {
@@ -103,15 +105,20 @@ impl UserList {
         Ok(())
     }
 
+    /// Returns one bit for each database that is a home now.
+    fn current_homes(&self) -> u16 {
+        let homes = self.users.values().map(|user| user.home()).filter(|home| !home.is_zero());
+        homes.fold(0, |bits, home| bits | (1 << home.number()))
+    }
+
     /// Withholds the home databases from the users that name no databases, except from admins.
     fn reserve_homes(&mut self) {
-        let homes = self.users.values().map(|user| user.home()).filter(|home| !home.is_zero());
-        let homes = homes.fold(0, |bits, home| bits | (1 << home.number()));
+        self.homes |= self.current_homes();
         for user in self.users.values_mut().map(Arc::make_mut) {
             // Whether the user is an admin must not depend on the previous value.
             user.foreign_homes = 0;
             if !user.is_admin() {
-                user.foreign_homes = homes;
+                user.foreign_homes = self.homes;
             }
         }
     }
@@ -195,12 +202,16 @@ impl UserList {
 
     pub(super) fn encode(&self) -> Result<Vec<u8>, ChangeError> {
         let users = self.users.values().map(Arc::as_ref);
-        let is_granted = !self.is_default_disabled && self.has_admin();
-        let bytes = if is_granted || self.has_salted_hashes() {
-            let version = if is_granted { GRANTED } else { SALTED };
+        let is_extended =
+            self.homes != self.current_homes() || !self.is_default_disabled && self.has_admin();
+        let bytes = if is_extended || self.has_salted_hashes() {
             let users =
                 users.map(|it| (User { passwords: Vec::new(), ..it.clone() }, &it.passwords));
-            binary::append(&(self.is_default_disabled, Vec::from_iter(users)), vec![version])
+            let version = if is_extended { EXTENDED } else { SALTED };
+            let bytes =
+                binary::append(&(self.is_default_disabled, Vec::from_iter(users)), vec![version]);
+            let homes = self.homes.to_be_bytes().into_iter().filter(|_| is_extended);
+            bytes.map(|bytes| bytes.into_iter().chain(homes).collect())
         } else {
             binary::append(&(self.is_default_disabled, Vec::from_iter(users)), vec![UNSALTED])
         };
@@ -211,7 +222,7 @@ impl UserList {
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, DbaError> {
         let (is_default_disabled, users): (bool, Vec<User>) = match bytes {
             [UNSALTED, body @ ..] => decode_all(body)?,
-            [SALTED | GRANTED, body @ ..] => {
+            [SALTED, body @ ..] | [EXTENDED, body @ .., _, _] => {
                 let (flag, users): (bool, Vec<(User, Vec<PasswordHash>)>) = decode_all(body)?;
                 let join = |(user, passwords)| User { passwords, ..user };
                 (flag, users.into_iter().map(join).collect())
@@ -219,9 +230,15 @@ impl UserList {
             _ => return Err(DbaError::decode("the users", "the format is unknown")),
         };
         let users = users.into_iter().map(|user| (user.name.clone(), Arc::new(user)));
-        let mut list = Self { is_default_disabled, users: users.collect() };
+        let homes = match bytes {
+            [EXTENDED, .., high, low] => Some(u16::from_be_bytes([*high, *low])),
+            _ => None,
+        };
+        let mut list =
+            Self { is_default_disabled, users: users.collect(), homes: homes.unwrap_or(0) };
         list.reserve_homes();
-        list.is_default_disabled |= bytes.first() != Some(&GRANTED) && list.has_admin();
+        // Releases before 0.2.0 left `default` enabled beside an admin without being asked.
+        list.is_default_disabled |= homes.is_none() && list.has_admin();
         Ok(list)
     }
 }

@@ -183,6 +183,13 @@ fn a_home_database_is_shared_only_with_admins_and_users_that_name_it() {
         assert_eq!(list.users[name].may_use(db(2)), expected, "{name}");
     }
     assert_eq!(Database::all().filter(|it| list.users["shop"].may_use(*it)).count(), 15);
+
+    // A former home may still have data.
+    list.remove(&["jobs"]).unwrap();
+    let bytes = list.encode().unwrap();
+    assert!(bytes.starts_with(&[3]) && bytes.ends_with(&[0, 0b100]));
+    list = UserList::decode(&bytes).unwrap();
+    assert!(!list.users["shop"].may_use(db(2)) && list.users["listed"].may_use(db(2)));
     set(&mut list, "shop", "+@all").unwrap();
     assert!(list.users["shop"].is_admin());
 }
@@ -231,7 +238,7 @@ fn a_stored_admin_ends_anonymous_access_unless_that_was_granted() {
     assert!(first.starts_with(&[1, 1]));
     first[1] = 0;
     // 0.1.3 left `default` enabled beside an admin, in both of its versions.
-    for stored in [first, [&[2], &granted[1..]].concat()] {
+    for stored in [first, [&[2], granted[1..].strip_suffix(&[0, 0]).unwrap()].concat()] {
         assert_eq!(UserList::decode(&stored).unwrap(), list);
     }
 }
