@@ -4,12 +4,14 @@
 //! missed the restore catches up as it does after any other writes, and can't bring the old data back.
 
 use std::future::ready;
+use std::ops::Bound;
 
 use futures_util::TryStreamExt;
 use kvs_consistency::internal::StoredReplies;
 use kvs_core::entity::{EntityName, LocalEntities};
+use kvs_core::format::stored_key;
 use kvs_core::{
-    Batch, BoxStream, CallOptions, Database, Dba, DbaError, Iterate, Key, Row, RowKind, Scan, Store,
+    BoxStream, CallOptions, Database, DbaError, Iterate, Key, RowKind, Store, prefix_end,
 };
 
 use super::selection::Selection;
@@ -38,20 +40,15 @@ impl Kvs {
                 .await;
         }
         let _loading = entities.loading().await;
-        let (rows, mut spared) = (store.rows(RowKind::Entity), Vec::new());
-        for name in [USERS, ERASURES] {
-            spared.push((name, rows.stream(name, Scan::all()).try_collect::<Vec<_>>().await?));
+        // The spared names are in order. They are never deleted, so an interruption can't lose them.
+        let (mut from, end) = stored_key::prefix_range(RowKind::Entity, b"");
+        for name in [ERASURES, USERS] {
+            let spared = stored_key::partition_prefix(RowKind::Entity, name);
+            let after = prefix_end(&spared).unwrap_or_else(|| spared.clone());
+            store.raw().delete_range((from, Bound::Excluded(spared))).await?;
+            from = Bound::Included(after);
         }
-        rows.delete_prefix(b"").await?;
-        // A full disk allows the deletion, so it must not refuse these writes.
-        let rows = store.admitted().rows(RowKind::Entity);
-        for (name, spared) in spared {
-            // The header goes last, so that it never counts missing rows.
-            for part in spared.rchunks(1_024) {
-                let put = |batch: Batch, row: &Row| batch.put(&*row.clustering, &*row.value);
-                rows.write(name, part.iter().fold(Batch::new(), put)).await?;
-            }
-        }
+        store.raw().delete_range((from, end)).await?;
         for kind in [RowKind::Plain, RowKind::Chunk] {
             store.rows(kind).delete_prefix(b"").await?;
         }
