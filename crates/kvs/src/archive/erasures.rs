@@ -19,37 +19,78 @@ use super::read::ArchiveReader;
 use crate::error::{Error, Result};
 use crate::kvs::Kvs;
 
+/// How the logs of a store and of an archive differ.
+struct Difference {
+    /// The erasures that came after the backup.
+    pending: PendingErasures,
+    /// The erasures that the store's log lacks.
+    unknown: Vec<Erasure>,
+}
+
 impl Kvs {
-    /// Applies the erasures that are newer than `archive` to the keys that `plan` has restored from it.
+    /// Applies the erasures that are newer than `archive` to the keys that `plan` has loaded from it. `is_closed` says
+    /// that no other client can use those keys.
     #[boxed]
-    pub(super) async fn repeat_erasures(&self, archive: ArchiveReader, plan: &Plan) -> Result<()> {
+    pub(super) async fn repeat_erasures(
+        &self,
+        archive: ArchiveReader,
+        plan: &Plan,
+        is_closed: bool,
+    ) -> Result<()> {
+        let Difference { pending, unknown } = self.compare_logs(plan).await?;
+        for (database, keys) in affected_keys(archive, plan, &pending).await? {
+            pending.apply(&self.entities().database(database), keys, is_closed).await?;
+        }
+        Ok(Erasure::record(self.entities(), &unknown, &CallOptions::default()).await?)
+    }
+
+    /// Returns whether a key that `plan` selects may have a member that was erased after the backup.
+    #[cfg(any(feature = "cluster", feature = "client"))]
+    #[boxed]
+    pub(super) async fn may_revive(&self, archive: ArchiveReader, plan: &Plan) -> Result<bool> {
+        let pending = self.compare_logs(plan).await?.pending;
+        Ok(!affected_keys(archive, plan, &pending).await?.is_empty())
+    }
+
+    /// If database 0 has moved, logs the erasures of its target for database 0 too. A full restore can take the move back.
+    #[cfg(any(feature = "cluster", feature = "client"))]
+    #[boxed]
+    pub(super) async fn log_moved_erasures(&self) -> Result<()> {
+        use crate::internal::RedisSettings;
+
+        let settings = self.entities().all_databases().register(RedisSettings::NAME);
+        let target = RedisSettings::decode(settings.get().await?.as_ref())?.database;
+        if target.is_zero() {
+            return Ok(());
+        }
+        let mut moved = Erasure::all(self.entities()).await?;
+        moved.retain(|erasure| erasure.database == target);
+        moved.iter_mut().for_each(|erasure| erasure.database = Database::ZERO);
+        Ok(Erasure::record(self.entities(), &moved, &CallOptions::default()).await?)
+    }
+
+    #[boxed]
+    async fn compare_logs(&self, plan: &Plan) -> Result<Difference> {
         let (mut archived, mut stored) =
             (read_log(plan.erasures.clone()).await?, Erasure::all(self.entities()).await?);
         let ids = |log: &[Erasure]| BTreeSet::from_iter(log.iter().map(|erasure| erasure.id));
         let (archived_ids, stored_ids) = (ids(&archived), ids(&stored));
         archived.retain(|erasure| !stored_ids.contains(&erasure.id));
         stored.retain(|erasure| !archived_ids.contains(&erasure.id));
-
-        let pending = PendingErasures::new(stored);
-        if !pending.is_empty() {
-            for (database, keys) in affected_keys(archive, plan, &pending).await? {
-                pending.apply(&self.entities().database(database), keys).await?;
-            }
-        }
-        Ok(Erasure::record(self.entities(), &archived, &CallOptions::default()).await?)
+        Ok(Difference { pending: PendingErasures::new(stored), unknown: archived })
     }
 }
 
-/// Describes a failure of [`Kvs::repeat_erasures`].
-pub(super) fn unfinished(error: Error) -> DbaError {
-    DbaError::Ring {
+/// Describes a failure of [`Kvs::repeat_erasures`] on a key that is open.
+pub(super) fn unfinished(error: Error) -> Error {
+    Error::from(DbaError::Ring {
         operation: "load",
         reason: format!(
-            "the keys are restored, but may have members that were erased since the backup; repeat the restore. The cause: {error}"
+            "the key is restored, but may have members that were erased during the restore; repeat it. The cause: {error}"
         ),
         outcome: Outcome::Unknown,
         is_retryable: false,
-    }
+    })
 }
 
 /// Decodes the archive's log from its rows.
@@ -68,6 +109,9 @@ async fn affected_keys(
     plan: &Plan,
     pending: &PendingErasures,
 ) -> Result<BTreeMap<Database, Vec<EntityName>>> {
+    if pending.is_empty() {
+        return Ok(BTreeMap::new());
+    }
     let (mut keys, mut pages) = (BTreeMap::<_, Vec<_>>::new(), archive.pages(|_| {}));
     while let Some(page) = pages.try_next().await? {
         for row in page.iter().filter(|row| is_header(&row.key)) {

@@ -3,9 +3,9 @@
 //! 1. The archive is verified in full, which also yields the [`Plan`]. The store must be able to take it (`preflight.rs`).
 //! 2. The selected keys are closed (`lock.rs` in a cluster, and `restore_marker.rs` in an embedded store). A replacing restore
 //!    deletes them (`clear.rs`). Any other restore drops the search indexes whose keys get other data (`index_keys.rs`).
-//! 3. The selected rows are loaded (`remnants.rs`), and the search indexes that they outdate are emptied. Then the keys open.
-//! 4. Later erasures are repeated (`erasures.rs`), and the users are loaded or kept (`users.rs`). They come last,
-//!    because they may lock out the client that is restoring.
+//! 3. The selected rows are loaded (`remnants.rs`), later erasures are repeated (`erasures.rs`), and the search indexes that the
+//!    rows outdate are emptied. Then the keys open.
+//! 4. The users are loaded or kept (`users.rs`). They come last, because they may lock out the client that is restoring.
 //! 5. The emptied indexes are rebuilt. If that fails, the next search does it.
 
 use std::path::Path;
@@ -63,6 +63,10 @@ struct Passes {
     selected: Pages,
     /// A second read of the archive, for its remnants. It is `None` for a user who isn't an administrator.
     for_remnants: Option<Pages>,
+    /// The archive, which is read again if erasures are newer.
+    archive: ArchiveReader,
+    /// Whether the selected keys are closed to other clients.
+    is_closed: bool,
 }
 
 /// The result of step 3.
@@ -98,7 +102,8 @@ impl Kvs {
     /// replaces the whole of the one with the same key. Search indexes that follow a table or hashes are rebuilt.
     ///
     /// Until the restore has finished, a cluster refuses all other writes, and reads of the selected keys. That needs an
-    /// administrator. The exception is a name that selects one record or one entity without files, and isn't replaced.
+    /// administrator. The exception is a name that selects one record or one entity without files, and isn't replaced,
+    /// unless members may have been [erased](crate::Board::erase) from it since the backup.
     /// An embedded store doesn't block other tasks, so stop them first.
     ///
     /// ```
@@ -182,10 +187,9 @@ impl Kvs {
             Some(_) => (!archive.has_replies).then_some(REPLIES_MISSING),
         };
         let records_ms = archive.records_ms;
-        let passes =
-            Passes { selected: plan.select(archive.clone().pages(progress)), for_remnants };
+        let selected = plan.select(archive.clone().pages(progress));
+        let passes = Passes { selected, for_remnants, archive, is_closed: true };
         let loaded = store.close_and_load(path, &plan, passes, existing).await?;
-        store.repeat_erasures(archive, &plan).await.map_err(erasures::unfinished)?;
         let mut report = RestoreReport {
             rows: loaded.rows,
             users: None,
@@ -253,11 +257,19 @@ impl Kvs {
                 Box::pin(restored).await.map_err(|error| interrupted(path, false, error))
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
-            _ if existing == ExistingData::Keep && plan.is_single_key() => {
-                self.overwrite(path, plan, passes).await
-            }
-            #[cfg(any(feature = "cluster", feature = "client"))]
             _ => {
+                if existing == ExistingData::Keep && plan.is_single_key() {
+                    if !self.may_revive(passes.archive.clone(), plan).await? {
+                        let passes = Passes { is_closed: false, ..passes };
+                        return self.overwrite(path, plan, passes).await;
+                    }
+                    if passes.for_remnants.is_none() {
+                        let problem = "the key may have members that were erased since the backup, and only an administrator \
+                            can keep it closed until they are erased again";
+                        let (path, problem) = (path.to_owned(), problem.to_owned());
+                        return Err(ArchiveError::Refused { path, problem }.into());
+                    }
+                }
                 let replaces = existing == ExistingData::Delete;
                 let lock = RestoreLock::acquire(self, &plan.selection, replaces).await?;
                 let loaded = self.load_locked(&lock, path, plan, passes, existing).await;
@@ -280,6 +292,9 @@ impl Kvs {
         existing: ExistingData,
     ) -> Result<Option<Loaded>> {
         let writer = self.restoring(lock.id);
+        if !plan.selection.is_partial() {
+            writer.log_moved_erasures().await?;
+        }
         match existing {
             ExistingData::Refuse => {
                 let records = crate::chunks::without(lock.keys(b""));
@@ -324,11 +339,7 @@ impl Kvs {
         Ok(Vec::new())
     }
 
-    /// Loads the selected rows, and empties the search indexes that they outdate.
-    #[cfg_attr(
-        not(feature = "search"),
-        expect(unused_variables, reason = "only search indexes need the plan")
-    )]
+    /// Loads the selected rows, repeats later erasures, and empties the search indexes that the rows outdate.
     #[boxed]
     async fn load_selected(&self, plan: &Plan, passes: Passes, is_cleared: bool) -> Result<Loaded> {
         let remnants = Arc::<Mutex<RemnantKeys>>::default();
@@ -338,6 +349,10 @@ impl Kvs {
             let (entities, keys) =
                 (self.entities().all_databases(), std::mem::take(&mut *remnants.lock()));
             Box::pin(remnants::load(&entities, keys, pages)).await.map_err(halfway)?;
+        }
+        match self.repeat_erasures(passes.archive, plan, passes.is_closed).await {
+            Err(error) if !passes.is_closed => return Err(erasures::unfinished(error)),
+            repeated => repeated?,
         }
         Ok(Loaded {
             rows,

@@ -57,6 +57,32 @@ async fn a_restore_revives_no_erased_member() {
     }
 }
 
+#[cfg(feature = "cluster")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_never_shows_an_erased_member_during_a_restore() {
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = crate::nodes::start_node(directory.path()).await;
+    let archive = directory.path().join("a.zip");
+    play(&kvs).await;
+    kvs.save(&archive, |_| {}).await.unwrap();
+    kvs.boards::<u64, i64>().erase_all("g/", &7).await.unwrap();
+
+    let (all, zset) = (RestoreOptions::default, kvs.zset::<String>("g/zset"));
+    for options in [all().replace(true), all().prefix("g/"), all().name("g/zset")] {
+        let watch = async {
+            while !zset.len().await.is_ok_and(|members| members != 1) {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::select! {
+            restored = kvs.restore(&archive, &options, |_| {}) => assert!(restored.unwrap() > 0),
+            () = watch => panic!("the member was visible with {options:?}"),
+        }
+        assert_eq!(sizes(&kvs).await, [1, 1, 1, 1, 2]);
+    }
+    kvs.shutdown().await;
+}
+
 #[tokio::test]
 async fn a_member_who_returned_before_the_backup_stays() {
     let (directory, kvs) = (tempfile::tempdir().unwrap(), Kvs::memory());

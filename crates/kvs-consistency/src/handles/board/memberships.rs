@@ -105,7 +105,7 @@ where
     ) -> Result<Vec<Vec<u8>>> {
         let prefix = String::from_utf8_lossy(prefix);
         let is_erased = |board: &str, member: &str| member == text && board.starts_with(&*prefix);
-        let erased = Box::pin(self.erase_winners(names, &is_erased, may_write)).await;
+        let erased = Box::pin(self.erase_winners(names, &is_erased, may_write, false)).await;
         let denied = erased.map_err(BoardError::partly_done)?;
         let entity = self.board(ERASURES.to_vec()).entity;
         let recorded = Erasure::record(&self.executor, log, entity.options()).await;

@@ -64,7 +64,13 @@ impl PendingErasures {
     }
 
     /// Erases the members from `keys` in the database of `executor`, and from the closings of the boards among them.
-    pub async fn apply(&self, executor: &Executor, keys: Vec<EntityName>) -> Result<()> {
+    /// A restore that has closed its keys `is_only_writer`.
+    pub async fn apply(
+        &self,
+        executor: &Executor,
+        keys: Vec<EntityName>,
+        is_only_writer: bool,
+    ) -> Result<()> {
         let rankings = keys.iter().filter(|key| RANKINGS.contains(&key.kind.as_str())).cloned();
         let rankings = stream::iter(Vec::from_iter(rankings)).map(Ok);
         rankings.try_for_each_concurrent(CONCURRENCY, |key| self.erase_from(executor, key)).await?;
@@ -73,7 +79,7 @@ impl PendingErasures {
             has(&self.hashes(executor.selected(), board.as_bytes()), member.as_bytes())
         };
         let (boards, keys): (Boards, _) = (executor.boards(), stream::iter(keys).map(Ok).boxed());
-        boards.erase_winners(keys, &is_erased, &|_| true).await.map(drop)
+        boards.erase_winners(keys, &is_erased, &|_| true, is_only_writer).await.map(drop)
     }
 
     async fn erase_from(&self, executor: &Executor, key: EntityName) -> Result<()> {

@@ -38,12 +38,14 @@ where
     S: Score,
 {
     /// Removes the erased winners from the feeds of closings among `names`, and from those of the boards among them. The other
-    /// winners keep their ranks. Returns the feeds of boards with winners that `may_write` has refused.
+    /// winners keep their ranks. Returns the feeds of boards with winners that `may_write` has refused. A caller that
+    /// `is_only_writer` needs no transactions.
     pub(super) async fn erase_winners(
         &self,
         names: BoxStream<'_, EntityName>,
         is_erased: IsErased<'_>,
         may_write: &(dyn Fn(&[u8]) -> bool + Sync),
+        is_only_writer: bool,
     ) -> Result<Vec<Vec<u8>>> {
         let (mut feeds, mut denied) = (BTreeSet::new(), BTreeSet::new());
         let mut pages = names.try_chunks(COMMANDS_MAX);
@@ -74,7 +76,7 @@ where
             for (feed, FeedPage { entries, next }) in self.pages(batch, limit).await? {
                 for entry in entries {
                     if without_erased(&entry, is_erased).is_some() {
-                        self.edit(&feed, entry.eid, is_erased).await?;
+                        self.edit(&feed, entry.eid, is_erased, is_only_writer).await?;
                     }
                 }
                 unread.extend(next.map(|next| (feed, Some(next))));
@@ -150,10 +152,19 @@ where
     }
 
     /// Rewrites one closing in a transaction, so that it can't undo the concurrent erasure of another winner.
-    async fn edit(&self, feed: &[u8], eid: Eid, is_erased: IsErased<'_>) -> kvs_core::Result<()> {
+    async fn edit(
+        &self,
+        feed: &[u8],
+        eid: Eid,
+        is_erased: IsErased<'_>,
+        is_only_writer: bool,
+    ) -> kvs_core::Result<()> {
         let entity = self.entity(feed);
-        let transaction = self.executor.transaction([feed.to_vec()], entity.options()).await?;
-        let entity = entity.within(&transaction);
+        let transaction = match is_only_writer {
+            true => None,
+            false => Some(self.executor.transaction([feed.to_vec()], entity.options()).await?),
+        };
+        let entity = transaction.as_ref().map_or_else(|| entity.clone(), |it| entity.within(it));
         let entry: Option<FeedEntry> = entity.run(Command::Feed(FeedCommand::Get { eid })).await?;
         if let Some(closing) = entry.and_then(|entry| without_erased(&entry, is_erased)) {
             let text =
@@ -161,7 +172,10 @@ where
             let edit = FeedCommand::Edit { target: eid.into(), entry: Bytes(text.to_bytes()?) };
             entity.run::<Option<Written>>(Command::Feed(edit)).await?;
         }
-        transaction.commit().await
+        match transaction {
+            Some(transaction) => transaction.commit().await,
+            None => Ok(()),
+        }
     }
 }
 

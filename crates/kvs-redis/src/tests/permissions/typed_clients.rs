@@ -319,3 +319,17 @@ async fn a_typed_client_logs_and_sees_only_the_erasures_of_its_keys() {
     let log = kvs.entities().all_databases().set::<Vec<u8>>(kvs::internal::ERASURES);
     assert_refused(log.pop(1).await);
 }
+
+#[tokio::test]
+async fn only_an_admin_restores_a_key_that_may_have_erased_members() {
+    let (fixture, directory) = (Fixture::start().await, tempfile::tempdir().unwrap());
+    let (store, kvs) = (&fixture.server.kvs, fixture.connect("app", APP).await);
+    let (archive, zset) = (directory.path().join("zip"), store.zset::<String>("app:top"));
+    zset.add("ann", 1.0).await.unwrap();
+    store.save(&archive, |_| {}).await.unwrap();
+    store.boards::<String, i64>().erase_all("", "ann").await.unwrap();
+    let options = kvs::archive::RestoreOptions::default().name("app:top");
+    let error = kvs.restore(&archive, &options, |_| {}).await.unwrap_err();
+    assert!(error.to_string().contains("only an administrator"), "{error}");
+    assert_eq!(zset.len().await.unwrap(), 0);
+}
