@@ -2,11 +2,12 @@
 //!
 //! Both the store and the archive have a log of erasures. The entries that only the store has came after the backup, so they are
 //! applied to the restored keys. The entries that only the archive has are added to the store, for restores of still older archives.
+//! The replay of a continuous backup also has the log from the end of that backup, under the name [`LATER_ERASURES`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs_consistency::internal::{Erasure, PendingErasures};
+use kvs_consistency::internal::{ERASURES, Erasure, PendingErasures};
 use kvs_core::entity::{EntityName, header};
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
@@ -18,6 +19,12 @@ use super::plan::Plan;
 use super::read::ArchiveReader;
 use crate::error::{Error, Result};
 use crate::kvs::Kvs;
+
+/// The empty key of database 11, which no client can name. Only archives have it.
+pub(super) const LATER_ERASURES: &[u8] = b"\xFF\xFFkvsdb\x0B";
+
+/// The clustering keys of a log's rows, and their values in envelopes.
+pub(super) type LogRows = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// How the logs of a store and of an archive differ.
 struct Difference {
@@ -72,11 +79,15 @@ impl Kvs {
     #[boxed]
     async fn compare_logs(&self, plan: &Plan) -> Result<Difference> {
         let (mut archived, mut stored) =
-            (read_log(plan.erasures.clone()).await?, Erasure::all(self.entities()).await?);
+            (read_log(&plan.erasures).await?, Erasure::all(self.entities()).await?);
         let ids = |log: &[Erasure]| BTreeSet::from_iter(log.iter().map(|erasure| erasure.id));
         let (archived_ids, stored_ids) = (ids(&archived), ids(&stored));
+        let mut later = read_log(&plan.later_erasures).await?;
+        later.retain(|it| !archived_ids.contains(&it.id) && !stored_ids.contains(&it.id));
         archived.retain(|erasure| !stored_ids.contains(&erasure.id));
         stored.retain(|erasure| !archived_ids.contains(&erasure.id));
+        stored.extend_from_slice(&later);
+        archived.append(&mut later);
         Ok(Difference { pending: PendingErasures::new(stored), unknown: archived })
     }
 }
@@ -93,14 +104,19 @@ pub(super) fn unfinished(error: Error) -> Error {
     })
 }
 
-/// Decodes the archive's log from its rows.
-async fn read_log(rows: Vec<StoredRow>) -> Result<Vec<Erasure>> {
+/// Decodes a log from its rows.
+#[boxed]
+pub(super) async fn read_log(rows: &LogRows) -> kvs_core::Result<Vec<Erasure>> {
     if rows.is_empty() {
         return Ok(Vec::new());
     }
     let store = Store::memory();
+    let rows = Vec::from_iter(rows.iter().map(|(clustering, value)| StoredRow {
+        key: stored_key::encode(RowKind::Entity, ERASURES, clustering),
+        value: value.clone(),
+    }));
     store.load(stream::iter([Ok(rows)]).boxed()).await?;
-    Ok(Erasure::all(Kvs::new(store).entities()).await?)
+    Erasure::all(Kvs::new(store).entities()).await
 }
 
 /// Lists the restored keys that may have erased members.

@@ -11,6 +11,7 @@ use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{BoxStream, Database, Result, RowKind, RowRef, StoredRow};
 
+use super::erasures::{LATER_ERASURES, LogRows};
 use super::live_rows::{LiveRows, is_header};
 use super::orphans::is_directory;
 use super::read::Visitor;
@@ -30,7 +31,9 @@ pub(super) struct Plan {
     /// The archive's encoded users, if it has any.
     pub(super) users: Option<Vec<u8>>,
     /// The rows of the archive's log of erasures.
-    pub(super) erasures: Vec<StoredRow>,
+    pub(super) erasures: LogRows,
+    /// In the replay of a continuous backup, the rows of the newest log that the backup had.
+    pub(super) later_erasures: LogRows,
     /// Whether the selected keys include the Redis settings.
     pub(super) has_redis_settings: bool,
     /// Whether any selected key is one that a move of database 0 takes along.
@@ -54,7 +57,8 @@ impl Plan {
             databases: BTreeSet::from_iter((!selection.is_partial()).then_some(Database::ZERO)),
             selection,
             users: None,
-            erasures: Vec::new(),
+            erasures: LogRows::new(),
+            later_erasures: LogRows::new(),
             has_redis_settings: false,
             has_movable_keys: false,
             keys: 0,
@@ -151,7 +155,12 @@ impl Visitor for Plan {
                     rows.push((clustering.to_vec(), value.to_vec()));
                 }
             }
-            RowKind::Entity if name == crate::internal::ERASURES => self.erasures.push(row.clone()),
+            RowKind::Entity if name == crate::internal::ERASURES => {
+                self.erasures.insert(clustering.to_vec(), row.value.clone());
+            }
+            RowKind::Entity if name == LATER_ERASURES => {
+                self.later_erasures.insert(clustering.to_vec(), row.value.clone());
+            }
             // The users are a register, which is just a header.
             RowKind::Entity if name == crate::internal::USERS && clustering.is_empty() => {
                 self.users = users::in_header(name, value).map(<[u8]>::to_vec);

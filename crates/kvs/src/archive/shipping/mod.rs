@@ -20,7 +20,7 @@
 //! - `history`: which chain and cluster follows which. `positions`: what the standbys need.
 //! - `primary`: writes the objects. `retention`: deletes them. `verify` and `read_back`: check them.
 //! - `locate`, `replay`, `changes` and `standby`: use them. `unfinished`: the times with partial data. `intents`:
-//!   transactions across buckets.
+//!   transactions across buckets. `later_erasures`: what a replay must not revive.
 //! - `job`: runs the shipper, or the standby's follower, on one node at a time. `state`: what they keep in the layout.
 
 mod changes;
@@ -30,6 +30,7 @@ mod format;
 mod history;
 mod intents;
 mod job;
+mod later_erasures;
 mod locate;
 mod positions;
 mod primary;

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::TryStreamExt;
-use kvs_consistency::internal::Sorter;
+use kvs_consistency::internal::{ERASURES, Sorter};
 use kvs_core::env::ManualClock;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
@@ -32,6 +32,7 @@ use super::repository::Repository;
 use super::storage::LocalFile;
 use super::unfinished::{Unfinished, markers_in};
 use crate::archive::cluster::{archive_key, ring_key, to_save, without_old_results};
+use crate::archive::erasures::{LATER_ERASURES, LogRows};
 use crate::archive::live_rows::LiveRows;
 use crate::archive::read::ArchiveReader;
 use crate::archive::write::ArchiveWriter;
@@ -61,6 +62,9 @@ pub struct Replayed {
     pub chain: u64,
     /// What is wrong with each newer base that could not be used.
     pub skipped_bases: Vec<String>,
+    /// Why the archive may lack erasures that came after its time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unread_erasures: Option<String>,
     /// The path or URL of the base's archive.
     pub base: String,
     /// The number of segments that were read.
@@ -98,7 +102,7 @@ impl Repository {
             base: self.storage.describe(&base.archive),
             ..Replayed::default()
         };
-        let mut rows = Rows::new();
+        let (mut rows, mut known) = (Rows::new(), (base.id.clone(), LogRows::new()));
 
         let (mut pages, mut count) = (archive.all_pages(|_| {}), 0);
         while let Some(page) = pages.try_next().await? {
@@ -111,6 +115,9 @@ impl Repository {
                 if kind == RowKind::Entity && two_phase::Row::is_key(name, clustering) {
                     let payload = Envelope::decode(&value)?.payload;
                     rows.intents.add_base_row(name, clustering, payload)?;
+                }
+                if kind == RowKind::Entity && name == ERASURES {
+                    known.1.insert(clustering.to_vec(), value.clone());
                 }
                 rows.add(prefixed(bucket.0, &key), prefixed(0, &value)).await?;
             }
@@ -156,6 +163,12 @@ impl Repository {
             return Err(refusal);
         }
         rows.finish_intents(base.hashing).await?;
+        let later = self.later_erasures(point, &known).await?;
+        report.unread_erasures = later.problem;
+        for (clustering, envelope) in later.rows {
+            let key = stored_key::encode(RowKind::Entity, LATER_ERASURES, &clustering);
+            rows.put(base.hashing.bucket(LATER_ERASURES).0, &key, Some(envelope)).await?;
+        }
         (writer.began_ms, writer.records_ms) = (time_ms, Some(report.records_ms));
         Ok(Replayed { rows: rows.write(writer, time_ms, progress).await?, ..report })
     }

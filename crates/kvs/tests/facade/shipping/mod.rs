@@ -1,6 +1,7 @@
 //! Log shipping, with a storage that fails at chosen points.
 
 mod data;
+mod erasures;
 mod forks;
 mod losses;
 mod partial;

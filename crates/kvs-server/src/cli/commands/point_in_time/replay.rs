@@ -141,6 +141,10 @@ async fn replay(
     for problem in &replayed.skipped_bases {
         message::note(&format!("WARNING: an older base was used, because {problem}"), is_json);
     }
+    if let Some(problem) = &replayed.unread_erasures {
+        let warning = "WARNING: repeat the erasures of members since the restored time, because the later backup can't be read";
+        message::note(&format!("{warning}: {problem}"), is_json);
+    }
     Ok(replayed)
 }
 
