@@ -61,7 +61,10 @@ impl Kvs {
             return self.records().put(&key, value).await;
         }
         match &self.mode {
-            Mode::Embedded { store, .. } => store.rows(RowKind::Plain).put_all(&records).await,
+            Mode::Embedded { store, gate, .. } => {
+                records.iter().try_for_each(|(key, _)| gate.check_record(key.partition()))?;
+                store.rows(RowKind::Plain).put_all(&records).await
+            }
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => {
                 let mut records = records.into_iter();

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, Key, Page, Result, Scan};
 
-use crate::kvs::Kvs;
+use crate::kvs::{Kvs, Mode};
 
 impl Kvs {
     /// Returns a handle to one of the store's 16 databases, like Redis' `SELECT`. A new `Kvs` is in database 0.
@@ -39,6 +39,16 @@ impl Kvs {
     /// Fails outside database 0.
     pub(crate) fn check_records(&self) -> Result<()> {
         if self.selected_database().is_zero() { Ok(()) } else { Err(no_records()) }
+    }
+
+    /// Like [`check_records`](Self::check_records), but also fails if an embedded restore has closed keys under `prefix`.
+    pub(crate) fn check_records_under(&self, prefix: &[u8]) -> Result<()> {
+        self.check_records()?;
+        match &self.mode {
+            Mode::Embedded { gate, .. } => gate.check_prefix(Database::ZERO, prefix),
+            #[cfg(any(feature = "cluster", feature = "client"))]
+            _ => Ok(()),
+        }
     }
 }
 

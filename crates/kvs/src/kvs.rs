@@ -24,6 +24,7 @@ use kvs_sort::table::Indexes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::archive::Gate;
 use crate::database::NoRecords;
 use crate::error::Result;
 use crate::options::Options;
@@ -51,7 +52,7 @@ pub struct Kvs {
 #[allow(clippy::large_enum_variant, reason = "a box would cost each clone an allocation")]
 pub(crate) enum Mode {
     /// All data is in the local store.
-    Embedded { store: Store, entities: LocalEntities },
+    Embedded { store: Store, entities: LocalEntities, gate: Gate },
     /// This process is a node of a cluster.
     #[cfg(feature = "cluster")]
     Cluster {
@@ -69,7 +70,6 @@ pub(crate) enum Mode {
 impl Kvs {
     pub(crate) fn new(store: Store) -> Self {
         let store = store.with_clock(Arc::new(SteadyClock::new(store.env().clock.clone())));
-        let records = Arc::new(store.rows(RowKind::Plain));
         let env = store.env().clone();
         let entities =
             LocalEntities::new(Arc::new(store.rows(RowKind::Entity))).with_clock(env.clock.clone());
@@ -77,6 +77,8 @@ impl Kvs {
             Some(_) => Executor::local_persistent(Arc::new(entities.clone()), env.clone()),
             None => Executor::local(Arc::new(entities.clone()), env.clone()),
         };
+        let gate = Gate::new(shared.clone(), &store);
+        let gated = Arc::new(gate.clone());
         Self {
             #[cfg(feature = "search")]
             indexes: AllIndexes::new(
@@ -84,9 +86,9 @@ impl Kvs {
                 &shared,
                 |_| None,
             ),
-            entities: shared.with_events(Arc::new(entities.clone())),
-            mode: Mode::Embedded { store, entities },
-            records,
+            entities: Executor::remote(gated.clone()).with_events(Arc::new(entities.clone())),
+            mode: Mode::Embedded { store, entities, gate },
+            records: gated,
             env,
         }
     }
@@ -308,7 +310,7 @@ impl Kvs {
     /// Streams, in order, the keys of all records whose partition starts with `prefix`. On a cluster this queries every
     /// bucket before it yields the first key.
     pub fn keys(&self, prefix: impl AsRef<[u8]>) -> BoxStream<'static, Key> {
-        if let Err(error) = self.check_records() {
+        if let Err(error) = self.check_records_under(prefix.as_ref()) {
             return Box::pin(futures_util::stream::iter([Err(error)]));
         }
         let keys = match &self.mode {
@@ -324,7 +326,7 @@ impl Kvs {
 
     /// Deletes all records whose partition starts with `prefix`, and returns how many it deleted.
     pub async fn delete_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<u64> {
-        self.check_records()?;
+        self.check_records_under(prefix.as_ref())?;
         match &self.mode {
             Mode::Embedded { store, .. } => {
                 Ok(store.rows(RowKind::Plain).delete_prefix(prefix.as_ref()).await?)

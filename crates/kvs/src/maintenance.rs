@@ -20,7 +20,7 @@ impl Kvs {
             self.purge_indexes().await;
         }
         match &self.mode {
-            Mode::Embedded { store, entities } => {
+            Mode::Embedded { store, entities, .. } => {
                 kvs_consistency::collect_garbage(entities, &self.env).await;
                 Ok(store.compact().await?)
             }

@@ -20,6 +20,7 @@ mod counts;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod directories;
 mod erasures;
+mod gate;
 #[cfg(feature = "search")]
 mod index_keys;
 mod live_rows;
@@ -67,6 +68,7 @@ use thiserror::Error;
 
 use crate::error::Result;
 use crate::kvs::{Kvs, Mode};
+pub(crate) use gate::Gate;
 pub use restore::RestoreReport;
 pub(crate) use restore_marker::check_restored;
 pub use selection::RestoreOptions;

@@ -1,8 +1,8 @@
 //! Restores an archive, or a part of it.
 //!
 //! 1. The archive is verified in full, which also yields the [`Plan`]. The store must be able to take it (`preflight.rs`).
-//! 2. The selected keys are closed (`lock.rs` in a cluster, and `restore_marker.rs` in an embedded store). A replacing restore
-//!    deletes them (`clear.rs`). Any other restore drops the search indexes whose keys get other data (`index_keys.rs`).
+//! 2. The selected keys are closed (`lock.rs` in a cluster; `gate.rs` and `restore_marker.rs` in an embedded store). A replacing
+//!    restore deletes them (`clear.rs`). Any other restore drops the search indexes whose keys get other data (`index_keys.rs`).
 //! 3. The selected rows are loaded (`remnants.rs`), later erasures are repeated (`erasures.rs`), and the search indexes that the
 //!    rows outdate are emptied. Then the keys open.
 //! 4. The users are loaded or kept (`users.rs`). They come last, because they may lock out the client that is restoring.
@@ -104,7 +104,7 @@ impl Kvs {
     /// Until the restore has finished, a cluster refuses all other writes, and reads of the selected keys. That needs an
     /// administrator. The exception is a name that selects one record or one entity without files, and isn't replaced,
     /// unless members may have been [erased](crate::Board::erase) from it since the backup.
-    /// An embedded store doesn't block other tasks, so stop them first.
+    /// An embedded store refuses other tasks' reads and writes of the selected keys.
     ///
     /// ```
     /// # use kvs::Kvs;
@@ -129,7 +129,7 @@ impl Kvs {
     ///
     /// # Errors
     /// [`ArchiveError::NotFound`] if the name or prefix selects nothing in the archive. [`ArchiveError::Interrupted`] if the
-    /// restore fails after it has begun. A cluster then stays read-only, and an embedded store
+    /// restore fails after it has begun. A cluster then stays read-only, and an embedded store keeps the keys closed and
     /// [refuses to open](crate::Options::allow_incomplete), until you repeat the restore or call [`abort_restore`](Self::abort_restore).
     /// The same happens if the future is dropped or the process exits.
     pub async fn restore(
@@ -172,7 +172,7 @@ impl Kvs {
             Selection { database: self.selected_database(), keys: options.keys.clone() };
         let plan = Plan::new(selection, self.env.clock.clone());
         let (archive, plan) = ArchiveReader::open(path, plan).await?;
-        let store = self.database(Database::ZERO);
+        let store = self.bypassing_gate();
         if plan.selection.is_partial() && plan.databases.is_empty() {
             let (path, what) = (path.to_owned(), plan.selection.to_string());
             return Err(ArchiveError::NotFound { path, what }.into());
@@ -219,13 +219,16 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// Fails if a cluster's restore is still running.
+    /// Fails if the restore is still running.
     #[boxed]
     pub async fn abort_restore(&self) -> Result<bool> {
         match &self.mode {
-            Mode::Embedded { store, .. } => {
+            Mode::Embedded { store, gate, .. } => {
+                let _restoring = gate.lock()?;
                 let all = Selection { database: Database::ZERO, keys: Keys::All };
-                Ok(restore_marker::clear(store, &all).await?)
+                let was_interrupted = restore_marker::clear(store, &all).await?;
+                gate.open(&all);
+                Ok(was_interrupted)
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => Ok(!self.send(super::protocol::Request::Abort).await?.is_empty()),
@@ -242,8 +245,10 @@ impl Kvs {
         existing: ExistingData,
     ) -> Result<Loaded> {
         match &self.mode {
-            Mode::Embedded { store, entities } => {
-                restore_marker::set(store, &plan.selection).await?;
+            Mode::Embedded { store, entities, gate } => {
+                let _restoring = gate.lock()?;
+                let mark = Box::pin(restore_marker::set(store, &plan.selection));
+                gate.close(&plan.selection, (store, entities), mark).await?;
                 let restored = async {
                     let loaded = if existing == ExistingData::Delete {
                         self.clear_embedded(store, entities, &plan.selection).await?;
@@ -252,6 +257,7 @@ impl Kvs {
                         self.overwrite(path, plan, passes).await?
                     };
                     restore_marker::clear(store, &plan.selection).await?;
+                    gate.open(&plan.selection);
                     Ok::<_, Error>(loaded)
                 };
                 Box::pin(restored).await.map_err(|error| interrupted(path, false, error))
@@ -380,7 +386,7 @@ impl Kvs {
     async fn load_rows(&self, pages: Pages, is_cleared: bool) -> Result<u64> {
         let (pages, marker_counts) = orphans::with_orphans(pages, self.entities().clone());
         let loaded = match &self.mode {
-            Mode::Embedded { store, entities } => {
+            Mode::Embedded { store, entities, .. } => {
                 let _loading = entities.loading().await;
                 // Loaded hashes bypass the change log. Delete its subscriptions, both the existing and the loaded ones,
                 // so that the indexes of hashes are rebuilt.

@@ -68,6 +68,11 @@ fn encode(Selection { database, keys }: &Selection) -> Vec<u8> {
     }
 }
 
+/// Returns whether `selection` has all the keys of `other`.
+pub(super) fn covers(selection: &Selection, other: &Selection) -> bool {
+    includes(selection, &encode(other))
+}
+
 /// Returns whether `selection` has all the keys of `marker`.
 fn includes(selection: &Selection, marker: &[u8]) -> bool {
     match (&selection.keys, marker) {

@@ -128,7 +128,6 @@ async fn an_embedded_store_with_data_needs_a_choice() {
 }
 
 /// Drops a restore when it begins to load its rows.
-#[cfg(any(feature = "cluster", feature = "fjall", feature = "rocksdb"))]
 async fn interrupt(kvs: &Kvs, path: &Path, options: &RestoreOptions) {
     let (report, mut reports) = tokio::sync::mpsc::unbounded_channel();
     tokio::select! {
@@ -174,6 +173,42 @@ async fn an_embedded_store_does_not_open_after_an_interrupted_restore() {
         assert_eq!(kvs.abort_restore().await.unwrap(), !is_repeated);
     }
     assert_eq!(open(false).await.unwrap().get("a").await.unwrap(), Some(1));
+}
+
+#[tokio::test]
+async fn an_embedded_restore_closes_its_keys_to_other_tasks() {
+    let directory = tempfile::tempdir().unwrap();
+    let (kvs, path) = (Kvs::memory(), directory.path().join("zip"));
+    write(&kvs, "a/", 1).await;
+    write(&kvs, "b/", 1).await;
+    kvs.save(&path, |_| {}).await.unwrap();
+    let (hash, records) = (kvs.hash::<u8>("a/hash"), kvs.records());
+    let replace = |prefix: &str| RestoreOptions::default().prefix(prefix).replace(true);
+    for is_repeated in [true, false] {
+        interrupt(&kvs, &path, &replace("a/")).await;
+        kvs.restore(&path, &replace("b/"), |_| {}).await.unwrap();
+        for error in [
+            hash.get("version").await.unwrap_err().to_string(),
+            kvs.increment("a/new", 1).await.unwrap_err().to_string(),
+            kvs.transaction(["a/hash", "b/hash"]).await.err().unwrap().to_string(),
+            kvs.put("a/record", &2_u8).await.unwrap_err().to_string(),
+            records.get(&"a/record".into()).await.unwrap_err().to_string(),
+            kvs.delete_prefix("a").await.unwrap_err().to_string(),
+            kvs.names("").try_next().await.unwrap_err().to_string(),
+            kvs.keys("a/r").try_next().await.unwrap_err().to_string(),
+        ] {
+            assert!(error.contains("the data is incomplete"), "{error}");
+        }
+        write(&kvs, "b/", 2).await;
+        assert_eq!(count(&kvs, "b/").await, 4);
+
+        if is_repeated {
+            kvs.restore(&path, &replace("a/"), |_| {}).await.unwrap();
+            assert_version(&kvs, "a/", 1).await;
+        }
+        assert_eq!(kvs.abort_restore().await.unwrap(), !is_repeated);
+        hash.get("version").await.unwrap();
+    }
 }
 
 /// Retries writes from before and after a backup, with idempotency keys and with command ids.
