@@ -1,7 +1,5 @@
 //! Board commands.
 
-use std::ops::Bound;
-
 use kvs_core::Value;
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::Collection;
@@ -25,109 +23,10 @@ use super::restore::Restored;
 use super::state::{Board, State};
 use super::write::SubmitOptions;
 use super::{
-    Alteration, BoardRefusal, Correction, DATA_BYTES_MAX, DATA_LENGTH, ENTRIES_MAX, Mode, Number,
-    Period, PeriodInfo, RankStyle, Rules,
+    Alteration, BoardRefusal, Correction, DATA_BYTES_MAX, DATA_LENGTH, ENTRIES_MAX, KEEP_MAX, Mode,
+    Period, PeriodInfo, Query, RankStyle, Rules, Submission,
 };
 use crate::{Cleaned, LeaderboardCommand};
-
-/// A member's new score, for a submit of many members.
-///
-/// ```
-/// use kvs_sort::board::Submission;
-///
-/// let lap = Submission::new("ann".to_owned(), 81_250).data("replay/7");
-/// assert_eq!(lap.data.as_deref(), Some(&b"replay/7"[..]));
-/// ```
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Submission<M = String, S = Vec<Number>> {
-    /// The member.
-    pub member: M,
-    /// The score, or the increments.
-    pub score: S,
-    /// The entry's new data. `None` keeps the stored data, and empty data removes it.
-    pub data: Option<Vec<u8>>,
-}
-
-impl<M, S> Submission<M, S> {
-    /// Creates a submission without data.
-    pub fn new(member: M, score: S) -> Self {
-        Self { member, score, data: None }
-    }
-
-    /// Sets the entry's data.
-    #[must_use]
-    pub fn data(self, data: impl Into<Vec<u8>>) -> Self {
-        Self { data: Some(data.into()), ..self }
-    }
-}
-
-impl<M, S> From<(M, S)> for Submission<M, S> {
-    fn from((member, score): (M, S)) -> Self {
-        Self::new(member, score)
-    }
-}
-
-/// Selects entries of a period.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Query {
-    /// The entries from a position on.
-    Page {
-        /// The first position; 1 is the best.
-        rank: u64,
-        /// The maximum number of entries.
-        limit: u32,
-    },
-    /// A member's entry and its neighbours.
-    Around {
-        /// The member in the middle.
-        member: OrderedBytes,
-        /// The number of entries on each side.
-        n: u32,
-        /// Whether entries that one side lacks are added to the other.
-        is_filled: bool,
-    },
-    /// The entries of these members.
-    Among {
-        /// The members.
-        members: Vec<OrderedBytes>,
-    },
-    /// The entries between two scores. A bound may omit trailing columns.
-    Range {
-        /// The bound with the lower first column.
-        min: Bound<Vec<Number>>,
-        /// The bound with the higher first column.
-        max: Bound<Vec<Number>>,
-        /// The number of entries to skip.
-        offset: u64,
-        /// The maximum number of entries.
-        limit: u32,
-    },
-    /// The best entries, by their share of all members.
-    TopPercent {
-        /// The share, from 0 to 100.
-        percent: f64,
-        /// The number of entries to skip.
-        offset: u64,
-        /// The maximum number of entries.
-        limit: u32,
-    },
-}
-
-impl Query {
-    /// Checks the limits, and returns the most entries that the reply can have.
-    fn check(&self) -> kvs_core::Result<usize> {
-        let (what, count, limit) = match self {
-            Self::Among { members } => ("members at once", members.len(), ENTRIES_MAX),
-            Self::Around { n, .. } => ("entries around a member", *n as usize, ENTRIES_MAX / 2),
-            Self::Page { limit, .. }
-            | Self::Range { limit, .. }
-            | Self::TopPercent { limit, .. } => ("entries in a page", *limit as usize, ENTRIES_MAX),
-        };
-        at_most(what, count, limit)?;
-        Ok(if matches!(self, Self::Around { .. }) { 2 * count + 1 } else { count })
-    }
-}
 
 /// A command or query on a declared board. Members are encoded as [ordered bytes](kvs_core::codec::ordered).
 ///
@@ -179,7 +78,7 @@ pub enum BoardCommand {
     Cleanup,
     /// Like `Roll`, and then runs [`LifecycleStep::Outbox`].
     Outbox(Option<Receipt>),
-    /// Returns the [`BoardInfo`](super::BoardInfo).
+    /// Returns a [`BoardInfo`](super::BoardInfo) that lists only the open periods.
     Info {
         /// Whether to answer even if a rollover is due.
         is_after_roll: bool,
@@ -254,18 +153,24 @@ pub enum BoardCommand {
         member: OrderedBytes,
         /// The new data.
         data: Vec<u8>,
+        /// The [`next`](super::Found::next) of the previous step.
+        from: Option<Period>,
     },
     /// Removes a member from all periods. Returns a plain [`Found`](super::Found).
     Erase {
         /// The member.
         member: OrderedBytes,
+        /// The [`next`](super::Found::next) of the previous step.
+        from: Option<Period>,
     },
     /// Lists the periods in which a member has an entry. Returns a plain [`Found`](super::Found).
     Find {
         /// The member.
         member: OrderedBytes,
+        /// The [`next`](super::Found::next) of the previous step.
+        from: Option<Period>,
     },
-    /// Like `Info`, but returns the revisions first.
+    /// Like `Info`, but also lists the recent closed periods, and returns the revisions first.
     #[doc(hidden)]
     Describe { is_after_roll: bool },
     /// Like `Read`, but returns the period's revision, and a page for each query.
@@ -320,6 +225,12 @@ pub enum BoardCommand {
     RestoreTiersIn { period: Period, tiers: Vec<(OrderedBytes, u32)> },
     /// Like `Alter`, with the alteration's changes to the league, and its number of winners.
     AlterWinners(Box<(Alteration, LeagueChange, u32)>),
+    /// Returns the next readable periods that the board has used, newest first, each as its [`PeriodInfo`] and its revision. The
+    /// reply is a plain list, which is empty after the oldest period.
+    Earlier {
+        /// The period to continue after.
+        before: Period,
+    },
 }
 
 impl BoardCommand {
@@ -394,11 +305,14 @@ impl BoardCommand {
             }
             Self::Alter(alteration) => Output::new(board.alter(alteration).await?),
             Self::Trim => Output::new(board.trim().await?),
-            Self::SetData { period, member, data } => {
-                Output::new(board.set_data(period, &member.0, data).await?)
+            Self::SetData { period, member, data, from } => {
+                Output::new(board.set_data(period, &member.0, data, from).await?)
             }
-            Self::Erase { member } => Output::new(Box::pin(board.erase(&member.0)).await?),
-            Self::Find { member } => Output::new(board.find(&member.0).await?),
+            Self::Erase { member, from } => {
+                Output::new(Box::pin(board.erase(&member.0, from)).await?)
+            }
+            Self::Find { member, from } => Output::new(board.find(&member.0, from).await?),
+            Self::Earlier { before } => Output::new(board.earlier(before).await?),
             Self::Remove { period, member } => written(board.remove(period, &member.0).await)?,
             Self::Clear { period } => written(board.clear(period).await)?,
             Self::CloseSeason { period } => written(board.close_season(period).await)?,
@@ -434,9 +348,9 @@ impl BoardCommand {
             {
                 Output::new(None::<()>)
             }
-            Self::Info { .. } => Output::new(Some(board.info().await?)),
+            Self::Info { .. } => Output::new(Some(board.info(0).await?)),
             Self::Describe { .. } => {
-                let info = board.info().await?;
+                let info = board.info(KEEP_MAX).await?;
                 Output::new(Some((info.revisions.clone(), info)))
             }
             Self::Read { period, ranks, query, .. } => {
@@ -491,6 +405,7 @@ impl Operation for BoardCommand {
     fn access(&self) -> Access {
         match self {
             Self::Find { .. }
+            | Self::Earlier { .. }
             | Self::Describe { .. }
             | Self::ReadAll { .. }
             | Self::League { .. }
@@ -521,6 +436,7 @@ impl Operation for BoardCommand {
             | Self::RestoreHistory(_)
             | Self::League { query: LeagueQuery::History, .. }
             | Self::Trim
+            | Self::Earlier { .. }
             | Self::Describe { .. } => ValueUse::Nothing,
             _ => ValueUse::Members,
         })

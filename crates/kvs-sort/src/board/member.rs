@@ -7,11 +7,13 @@ use kvs_core::{Batch, Result};
 use serde::{Deserialize, Serialize};
 
 use super::standings::{Record, Standings};
-use super::state::{Board, Summary};
+use super::state::{Board, Series, Summary};
 use super::{MEMBER_BYTES_MAX, Period};
 
 /// The number of periods that one command changes.
 const STEP_PERIODS: usize = 100;
+/// The number of periods that one command reads.
+const READ_PERIODS: usize = 1_000;
 
 /// Where a command has found a member. See the [module](crate::board) for an example.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -20,20 +22,34 @@ pub struct Found {
     pub periods: Vec<Period>,
     /// Whether a league knows the member's tier, which outlasts its entries.
     pub has_tier: bool,
-    /// Whether the command must be repeated for further periods.
-    pub has_more: bool,
+    /// The period from which the command must be repeated, if any are left.
+    pub next: Option<Period>,
 }
 
 impl Board<'_> {
-    /// Returns the periods with entries that aren't garbage, even if they are no longer readable. Within a kind, newest first.
-    async fn filled_periods(&self) -> Result<Vec<Summary>> {
-        let mut periods = Vec::new();
-        for series in self.series() {
-            for index in self.indexes_from(series, self.first_intact(series)?).await? {
+    /// Returns a page of the periods with entries that aren't garbage, even if they are no longer readable, and the start of the
+    /// next page. Within a kind, newest first.
+    async fn filled_periods(
+        &self,
+        mut from: Option<Period>,
+    ) -> Result<(Vec<Summary>, Option<Period>)> {
+        let (mut periods, mut read) = (Vec::new(), 0);
+        let is_done = |series: &Series| from.is_some_and(|from| from.kind() != series.open.kind);
+        let done = self.series().iter().take_while(|series| is_done(series)).count();
+        for series in self.series().iter().skip(done) {
+            let (start, open) = (self.first_intact(series)?, series.open.index);
+            let newest = from.take().and_then(|from| from.index(open)).unwrap_or(open).min(open);
+            let mut next = (newest >= start).then_some(newest);
+            while let Some(index) = next {
+                if read == READ_PERIODS {
+                    return Ok((periods, Some(Period::at(series.open.kind, index))));
+                }
+                read += 1;
                 periods.extend(self.stored_summary(series, index).await?.filter(|it| it.len > 0));
+                next = self.previous(series, start, index).await?;
             }
         }
-        Ok(periods)
+        Ok((periods, None))
     }
 
     async fn has_tier(&self, member: &[u8]) -> Result<bool> {
@@ -50,9 +66,10 @@ impl Board<'_> {
         found
     }
 
-    pub(super) async fn find(&mut self, member: &[u8]) -> Result<Found> {
-        let mut found = Found { has_tier: self.has_tier(member).await?, ..Found::default() };
-        for period in self.filled_periods().await? {
+    pub(super) async fn find(&mut self, member: &[u8], from: Option<Period>) -> Result<Found> {
+        let (periods, next) = self.filled_periods(from).await?;
+        let mut found = Found { has_tier: self.has_tier(member).await?, next, ..Found::default() };
+        for period in periods {
             found
                 .periods
                 .extend(Standings::new(self, &period).get(member).await?.map(|_| period.id()));
@@ -68,19 +85,25 @@ impl Board<'_> {
         period: Option<Period>,
         member: &[u8],
         data: Vec<u8>,
+        from: Option<Period>,
     ) -> Result<Found, OperationError> {
-        let periods = match period {
-            Some(_) => vec![self.readable_period(period).await?],
-            None => self.filled_periods().await?,
+        let (periods, next) = match period {
+            Some(_) => (vec![self.readable_period(period).await?], None),
+            None => self.filled_periods(from).await?,
         };
-        let (mut found, mut batch, mut changed) = (Found::default(), Batch::new(), 0);
+        let (mut found, mut batch, mut changed) =
+            (Found { next, ..Found::default() }, Batch::new(), 0);
         let builds = Staged::all(self.rows).await?;
         for period in periods {
+            if changed == STEP_PERIODS {
+                found.next = Some(period.id());
+                break;
+            }
             let mut standings = Standings::new(self, &period);
             let Some(record) = standings.get(member).await? else { continue };
             found.periods.push(period.id());
             changed += usize::from(record.data != data);
-            if record.data != data && changed <= STEP_PERIODS {
+            if record.data != data {
                 standings.put(
                     member,
                     Some(&record.key.clone()),
@@ -100,19 +123,24 @@ impl Board<'_> {
             self.header.state.sequence += 1;
             self.commit(batch).await?;
         }
-        Ok(Found { has_more: changed > STEP_PERIODS, ..self.only_readable(found) })
+        Ok(self.only_readable(found))
     }
 
     /// Removes the member's entries and tier, and raises the revisions of those periods.
-    pub(super) async fn erase(&mut self, member: &[u8]) -> Result<Found, OperationError> {
+    pub(super) async fn erase(
+        &mut self,
+        member: &[u8],
+        from: Option<Period>,
+    ) -> Result<Found, OperationError> {
+        let (periods, next) = self.filled_periods(from).await?;
         let (mut found, mut changed) =
-            (Found { has_tier: self.has_tier(member).await?, ..Found::default() }, 0);
+            (Found { has_tier: self.has_tier(member).await?, next, ..Found::default() }, 0);
         if found.has_tier {
             self.commit(Batch::new().delete(self.tier_key(member)).making_room()).await?;
         }
-        for period in self.filled_periods().await? {
+        for period in periods {
             if changed == STEP_PERIODS {
-                return Ok(Found { has_more: true, ..self.only_readable(found) });
+                return Ok(Found { next: Some(period.id()), ..self.only_readable(found) });
             }
             let (revised, mut batch) =
                 (Summary { revision: period.revision.saturating_add(1), ..period }, Batch::new());

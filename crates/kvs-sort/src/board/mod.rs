@@ -20,7 +20,7 @@
 //! let is_new: bool = operation::run(&store, b"laps", declare, &options, &env).await?;
 //! assert!(is_new);
 //!
-//! let find = BoardCommand::Find { member: OrderedBytes::new("ann")? };
+//! let find = BoardCommand::Find { member: OrderedBytes::new("ann")?, from: None };
 //! let found: Found = operation::run(&store, b"laps", find, &options, &env).await?;
 //! assert!(found.periods.is_empty());
 //! # Ok::<(), operation::OperationError>(()) }).unwrap();
@@ -56,6 +56,7 @@ pub(crate) mod plain;
 mod read;
 pub(crate) mod replace;
 pub(crate) mod reply;
+mod request;
 pub(crate) mod restore;
 mod rewind;
 mod rules;
@@ -68,7 +69,7 @@ mod write;
 
 pub use alter::Alteration;
 pub use closing::{Closing, closings_feed};
-pub use command::{BoardCommand, Query, Submission};
+pub use command::BoardCommand;
 pub use correction::Correction;
 pub use error::{BoardError, BoardRefusal, BoardUpdate};
 pub use keywords::{ColumnType, Cycle, Direction, Mode, Movement, PeriodKind, RankStyle, Ties};
@@ -76,6 +77,7 @@ pub use league::{Cohort, CohortEntry, CohortView, League, LeagueOptions, Results
 pub use member::Found;
 pub use period::Period;
 pub use reply::{BoardInfo, Entry, Page, PeriodInfo, Submitted, Updated};
+pub use request::{Query, Submission};
 pub use rules::{Column, Rules};
 pub use score::{Number, Score};
 pub use start::Start;
@@ -96,7 +98,8 @@ const DATA_LENGTH: &str = "data length in bytes";
 pub const ENTRIES_MAX: usize = 1_000;
 /// The maximum of a submit's members times the board's open periods, so that its writes fit into one batch.
 pub const UPDATES_MAX: usize = 2_000;
-/// The largest number of periods that [`Rules::keep`](Rules#structfield.keep) can name.
+/// The largest number of periods that [`Rules::keep`](Rules#structfield.keep) can name, and of closed periods of one kind
+/// that a reply lists.
 pub const KEEP_MAX: u32 = 1_000;
 /// The value of [`Rules::keep`](Rules#structfield.keep) that keeps all periods, which is the default.
 ///

@@ -60,7 +60,10 @@ async fn run(command: LeaderboardCommand, context: Context<'_>) -> Result<Output
         }
         LeaderboardCommand::Erase { member } => {
             let before = score_of(&board, &member).await?;
-            while board.erase(&member.0).await?.has_more {}
+            let mut from = None;
+            while let Some(next) = board.erase(&member.0, from).await?.next {
+                from = Some(next);
+            }
             Output::new(before)
         }
         LeaderboardCommand::Clear => Output::new(board.clear(None).await?),

@@ -34,8 +34,8 @@ pub struct PeriodInfo {
 pub struct BoardInfo {
     /// The declaration, with all alterations. A league's open period may still have [earlier rules](Self::rules_in).
     pub rules: Rules,
-    /// For each declared kind, the open period and then the readable closed ones, newest first. Before the last 1,000, periods
-    /// in which the board wasn't used are left out.
+    /// For each declared kind, the open period and then the last [`KEEP_MAX`](super::KEEP_MAX) readable closed ones,
+    /// newest first. `kvs::Board::full_info` also lists the older ones.
     pub periods: Vec<PeriodInfo>,
     /// The name of the feed of [closings](super::Closing).
     pub closings: Vec<u8>,

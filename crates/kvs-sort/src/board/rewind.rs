@@ -9,7 +9,7 @@ use kvs_core::{Batch, Result, Scan, Value};
 use super::calendar::Calendar;
 use super::league::Seat;
 use super::state::{Board, Series, Summary, confirmed_now_ms};
-use super::{BoardRefusal, Closing, Period, PeriodInfo, PeriodKind};
+use super::{BoardRefusal, Closing, KEEP_MAX, Period, PeriodInfo, PeriodKind};
 
 impl Board<'_> {
     /// Reopens the current period of each kind whose open period lies in the future, and returns those periods.
@@ -33,7 +33,7 @@ impl Board<'_> {
                 continue;
             }
             let mut open = Summary::of_calendar(kind, &calendar, current)?;
-            let oldest = current.saturating_sub(self.rules().keep);
+            let oldest = current.saturating_sub(self.rules().keep.min(KEEP_MAX));
             let mut end = series.open.index.saturating_add(1);
             while let Some((index, clears)) = self.last_stored(kind, oldest, end).await? {
                 end = index;

@@ -453,25 +453,30 @@ impl<'a> Board<'a> {
         PeriodInfo { id: Period::at(kind, index), members: len, starts_ms, ends_ms, is_closed }
     }
 
-    /// Returns the indexes of the periods from `start` to the open one, newest first. Periods that may have passed in great
-    /// numbers without a command are left out unless they have rows: those that have expired, and those before the last [`KEEP_MAX`].
-    pub(super) async fn indexes_from(&self, series: &Series, start: u32) -> Result<Vec<u32>> {
-        let recent = series.open.index.saturating_sub(KEEP_MAX);
-        let mut end = recent.max(self.first_retained(series)).max(series.first);
-        let mut indexes = Vec::from_iter((end..=series.open.index).rev());
-        while let Some((index, _)) = self.last_stored(series.open.kind, start, end).await? {
-            indexes.push(index);
-            end = index;
-        }
-        Ok(indexes)
+    /// Returns the index of the oldest readable period among the last `closed` ones.
+    fn first_recent(&self, series: &Series, closed: u32) -> u32 {
+        series.open.index.saturating_sub(closed).max(self.first_retained(series)).max(series.first)
     }
 
-    /// Returns the rules and the readable periods since the declaration.
-    pub(super) async fn info(&self) -> Result<BoardInfo> {
+    /// Returns the index of the period before `index`, down to `start`. Periods that may have passed in great numbers without a
+    /// command are skipped unless they have rows: those that have expired, and those before the last [`KEEP_MAX`].
+    pub(super) async fn previous(
+        &self,
+        series: &Series,
+        start: u32,
+        index: u32,
+    ) -> Result<Option<u32>> {
+        if index > self.first_recent(series, KEEP_MAX) {
+            return Ok(Some(index - 1));
+        }
+        Ok(self.last_stored(series.open.kind, start, index).await?.map(|(index, _)| index))
+    }
+
+    /// Returns the rules, the open periods, and up to `closed` readable closed periods of each kind.
+    pub(super) async fn info(&self, closed: u32) -> Result<BoardInfo> {
         let (mut periods, mut revisions) = (Vec::new(), Vec::new());
         for series in self.series() {
-            let first = self.first_retained(series).max(series.first);
-            for index in self.indexes_from(series, first).await? {
+            for index in (self.first_recent(series, closed)..=series.open.index).rev() {
                 let period = self.summary(series, index).await?;
                 periods.push(self.describe(&period));
                 revisions.push(period.revision);
@@ -480,5 +485,22 @@ impl<'a> Board<'a> {
         let closings = self.rules().closings_feed(self.rows.name());
         let league_history = self.league_history().clone();
         Ok(BoardInfo { rules: self.rules().clone(), periods, closings, revisions, league_history })
+    }
+
+    /// Returns up to [`KEEP_MAX`] readable periods that precede `before`, newest first, with their revisions.
+    pub(super) async fn earlier(
+        &self,
+        before: Period,
+    ) -> Result<Vec<(PeriodInfo, u64)>, OperationError> {
+        let (series, mut index) = self.locate(Some(before))?;
+        let (start, mut periods) = (self.first_recent(series, u32::MAX), Vec::new());
+        while periods.len() < KEEP_MAX as usize
+            && let Some(previous) = self.previous(series, start, index).await?
+        {
+            let period = self.summary(series, previous).await?;
+            periods.push((self.describe(&period), period.revision));
+            index = previous;
+        }
+        Ok(periods)
     }
 }

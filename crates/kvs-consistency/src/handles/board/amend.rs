@@ -2,7 +2,7 @@
 
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 use kvs_sort::board::{
-    Alteration, BoardCommand, BoardError, BoardRefusal, Correction, Found, Period, Score,
+    Alteration, BoardCommand, BoardError, BoardRefusal, Correction, Found, KEEP_MAX, Period, Score,
     Submission, Updated,
 };
 use serde::Serialize;
@@ -55,7 +55,7 @@ where
         if self.executor.router().is_transaction()
             && correction.periods.iter().any(|it| it.is_relative())
         {
-            self.confirm_periods(self.info().await?.map(|it| it.periods).unwrap_or_default())
+            self.confirm_periods(self.open_info().await?.map(|it| it.periods).unwrap_or_default())
                 .await?;
         }
         Ok(reply)
@@ -72,13 +72,10 @@ where
             period: self.period,
             member: OrderedBytes::new(member)?,
             data: data.into(),
+            from: None,
         };
-        let mut found: Found = self.run(step.clone()).await?;
-        while found.has_more {
-            found =
-                self.without_command().run(step.clone()).await.map_err(BoardError::partly_done)?;
-        }
-        Ok(found.periods)
+        let first = self.run(step.clone()).await?;
+        self.remaining_steps(&step, first).await
     }
 
     /// Removes a member, its data and its tier from all periods, closed ones too, and returns the readable ones that had it. Repeat the
@@ -95,7 +92,7 @@ where
             return Err(self.refused(BoardRefusal::Invalid { problem: problem.to_owned() }));
         }
         let member = OrderedBytes::new(member)?;
-        let step = BoardCommand::Erase { member: member.clone() };
+        let step = BoardCommand::Erase { member: member.clone(), from: None };
         let first = self.run(step.clone()).await?;
         let periods = self.remaining_steps(&step, first).await?;
         let recorded = Box::pin(self.record_erasure(&member)).await;
@@ -115,7 +112,7 @@ where
     #[doc(hidden)]
     pub async fn check_only_period(&self, call: &str, reaches_closed: bool) -> Result<()> {
         let Some(period) = self.period else { return Ok(()) };
-        let has_one_kind = self.info().await?.is_none_or(|info| info.rules.kinds().len() == 1);
+        let has_one_kind = self.open_info().await?.is_none_or(|info| info.rules.kinds().len() == 1);
         if has_one_kind && !reaches_closed {
             return Ok(());
         }
@@ -129,17 +126,32 @@ where
         Err(self.refused(BoardRefusal::Invalid { problem }))
     }
 
-    /// Repeats `step` until no period is left, and returns the periods of all steps.
+    /// Repeats `step` until no period is left, and returns the periods of all steps. Like [`info`](Self::info), it lists
+    /// at most the newest [`KEEP_MAX`] + 1 of each kind.
     pub(super) async fn remaining_steps(
         &self,
         step: &BoardCommand,
         mut found: Found,
     ) -> Result<Vec<Period>> {
-        while found.has_more {
-            let next: Found =
-                self.without_command().run(step.clone()).await.map_err(BoardError::partly_done)?;
-            found.periods.extend(next.periods);
-            found.has_more = next.has_more;
+        while found.next.is_some() {
+            let mut step = step.clone();
+            let is_write = !matches!(step, BoardCommand::Find { .. });
+            if let BoardCommand::SetData { from, .. }
+            | BoardCommand::Erase { from, .. }
+            | BoardCommand::Find { from, .. } = &mut step
+            {
+                *from = found.next;
+            }
+            let next = self.without_command().run::<Found>(step).await;
+            let next = next.map_err(|error| if is_write { error.partly_done() } else { error })?;
+            for period in next.periods {
+                // The periods of one kind are adjacent.
+                let oldest = found.periods.iter().nth_back(KEEP_MAX as usize);
+                if oldest.is_none_or(|it| it.kind() != period.kind()) {
+                    found.periods.push(period);
+                }
+            }
+            found.next = next.next;
         }
         Ok(found.periods)
     }

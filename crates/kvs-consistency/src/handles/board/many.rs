@@ -139,7 +139,7 @@ where
         let mut options = self.options.clone();
         options.idempotency_key = None;
         let board = self.executor.existing_board::<M, S>(name).with(options);
-        match Box::pin(board.info()).await {
+        match Box::pin(board.open_info()).await {
             Ok(Some(info)) => {
                 Ok(check_updates(members, info.rules.kinds().len()).map_err(DbaError::from)?)
             }

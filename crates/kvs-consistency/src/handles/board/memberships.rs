@@ -132,12 +132,12 @@ where
         let members = vec![Bytes(text.into())];
         let commands = match erases {
             true => (
-                BoardCommand::Erase { member: member.clone() },
+                BoardCommand::Erase { member: member.clone(), from: None },
                 LeaderboardCommand::Erase { member },
                 ZSetCommand::Remove { members },
             ),
             false => (
-                BoardCommand::Find { member: member.clone() },
+                BoardCommand::Find { member: member.clone(), from: None },
                 LeaderboardCommand::Score { member },
                 ZSetCommand::Scores { members },
             ),

@@ -19,8 +19,8 @@ use kvs_core::codec::Json;
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_sort::board::{
-    BoardCommand, BoardError, BoardInfo, BoardRefusal, Closing, Column, Number, Period, PeriodInfo,
-    RankStyle, Rules, Score, TYPE, closings_feed,
+    BoardCommand, BoardError, BoardInfo, BoardRefusal, Closing, Column, KEEP_MAX, Number, Period,
+    PeriodInfo, RankStyle, Rules, Score, TYPE, closings_feed,
 };
 use kvs_sort::internal::{LeagueHistory, LeagueQuery};
 use serde::Serialize;
@@ -136,7 +136,8 @@ where
         self.run(BoardCommand::Declare { rules: rules.clone() }).await
     }
 
-    /// Returns the rules and the readable periods, or `None` if the board is not declared.
+    /// Returns the rules, the open periods and the last [`KEEP_MAX`] readable closed periods of each kind. Returns `None` if the
+    /// board is not declared.
     pub async fn info(&self) -> Result<Option<BoardInfo>> {
         let ((revisions, mut info), history) = match self.describe().await {
             Err(BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => return Ok(None),
@@ -146,6 +147,50 @@ where
         // The owner reports the stored name of the feed.
         info.closings = info.rules.closings_feed(self.entity.name());
         Ok(Some(info))
+    }
+
+    /// Like [`info`](Self::info), but also lists the older periods in which the board was used. It reads them in pages.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # use kvs_sort::board::{BoardError, Cycle, Rules};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = Executor::local(Arc::new(store), Env::system());
+    /// let cup = kvs.board::<String, i64>("cup", &Rules::default().periods([Cycle::Season])).await?;
+    /// cup.close_season().await?;
+    /// assert_eq!(cup.full_info().await?.unwrap().periods.len(), 2);
+    /// # Ok::<(), BoardError>(()) }).unwrap();
+    /// ```
+    pub async fn full_info(&self) -> Result<Option<BoardInfo>> {
+        let Some(mut info) = self.info().await? else { return Ok(None) };
+        let recent = std::mem::take(&mut info.periods);
+        let mut revisions = std::mem::take(&mut info.revisions).into_iter();
+        for periods in recent.chunk_by(|one, other| one.id.kind() == other.id.kind()) {
+            info.periods.extend_from_slice(periods);
+            info.revisions.extend(revisions.by_ref().take(periods.len()));
+            let mut oldest = periods.get(KEEP_MAX as usize).map(|period| period.id);
+            while let Some(before) = oldest.take() {
+                let page: Vec<(PeriodInfo, u64)> =
+                    self.run(BoardCommand::Earlier { before }).await?;
+                for (period, revision) in page {
+                    oldest = Some(period.id);
+                    info.periods.push(period);
+                    info.revisions.push(revision);
+                }
+            }
+        }
+        Ok(Some(info))
+    }
+
+    /// Returns only the rules and the open periods, at a cost that doesn't depend on the closed ones.
+    async fn open_info(&self) -> Result<Option<BoardInfo>> {
+        match self.query(|is_after_roll| BoardCommand::Info { is_after_roll }).await {
+            Err(BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => Ok(None),
+            info => info.map(Some),
+        }
     }
 
     /// Reads a league a second time, with the query that includes its history.

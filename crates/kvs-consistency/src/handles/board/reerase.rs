@@ -129,7 +129,7 @@ async fn members_of(
     }
     let board: Board<OrderedBytes> = executor.existing_board(&*key.name);
     let mut streams = Vec::new();
-    if let Some(info) = board.info().await? {
+    if let Some(info) = board.full_info().await? {
         for period in info.periods.iter().filter(|period| period.members > 0) {
             streams.push(board.period(period.id).entries().map_ok(|it| it.member).boxed());
         }

@@ -227,9 +227,30 @@ async fn a_board_keeps_all_periods_by_default() {
     for period in [first, Period::season(1)] {
         assert_eq!(members(board.period(period).top(1).await.unwrap()), ["ann"]);
     }
-    // The listing skips the unused hours before the last 1,000.
-    let periods = board.info().await.unwrap().unwrap().periods;
+    assert_eq!(board.info().await.unwrap().unwrap().periods.len(), 1_001 + 13);
+    // The full listing skips the unused hours before the last 1,000.
+    let periods = board.full_info().await.unwrap().unwrap().periods;
     assert_eq!((periods.len(), periods[1_001].id), (1_002 + 13, first));
+}
+
+#[tokio::test]
+async fn replies_are_bounded_while_calls_reach_all_periods() {
+    const HOURS: u64 = 1_100;
+    let f = Fixture::new();
+    let board = f.declare(Rules::default().period_kinds([PeriodKind::Hourly])).await;
+    board.add("old", 1).await.unwrap();
+    let first = board.top(1).await.unwrap().period.id;
+    for hour in 0..HOURS {
+        f.set_clock(FRIDAY + hour * HOUR);
+        board.add("ann", 1).await.unwrap();
+    }
+    assert_eq!(board.info().await.unwrap().unwrap().periods.len(), 1_001);
+    let full = board.full_info().await.unwrap().unwrap();
+    assert_eq!((full.periods.len(), full.revisions.len()), (HOURS as usize, HOURS as usize));
+
+    assert_eq!(board.set_data("old", "Olga").await.unwrap(), [first]);
+    assert_eq!(board.erase("ann").await.unwrap().len(), 1_001);
+    assert_eq!(members(board.period(first).top(2).await.unwrap()), ["old"]);
 }
 
 #[tokio::test]

@@ -201,6 +201,11 @@ impl<'a> Walk<'a> {
     /// Returns whether the member is in the one board whose whole name is the prefix.
     #[boxed]
     pub async fn finds_member(self) -> Result<bool, BoardError> {
+        // Most members are in the open period, which spares the owner a search of all periods.
+        let board = super::query::board(self.entities, self.prefix, None);
+        if let Ok(Some(_)) = board.rank(self.member).await {
+            return Ok(true);
+        }
         Ok(!self.in_typed(self.prefix.to_vec(), false).await?.is_empty())
     }
 

@@ -12,7 +12,7 @@ use super::{Cohort, CohortEntry, CohortView, Cohorts, Results, Seat};
 use crate::board::standings::Standings;
 use crate::board::state::{Series, Summary};
 use crate::board::winners::Placed;
-use crate::board::{BoardRefusal, Period, RankStyle};
+use crate::board::{BoardRefusal, KEEP_MAX, Period, RankStyle};
 
 /// The number of tier rows in a page. Each may need the table of a cohort.
 const TIERS_PAGE: usize = 250;
@@ -85,7 +85,7 @@ impl Cohorts<'_> {
                 Output::new(Some(earlier.tiers(after).await?))
             }
             LeagueQuery::History => {
-                let info = board.info().await?;
+                let info = board.info(KEEP_MAX).await?;
                 Output::new(Some(((info.revisions.clone(), info), board.league_history().clone())))
             }
         })

@@ -9,7 +9,7 @@ use super::cohorts::Place;
 use super::{Cohorts, Seat};
 use crate::board::standings::Standings;
 use crate::board::state::{Board, Summary};
-use crate::board::{BoardRefusal, ENTRIES_MAX, Movement};
+use crate::board::{BoardRefusal, ENTRIES_MAX, KEEP_MAX, Movement};
 
 /// The byte before the member in a tier row's key. It follows all kinds of periods.
 pub(super) const TIERS: u8 = 0x10;
@@ -184,9 +184,11 @@ impl Cohorts<'_> {
         member: &[u8],
         row: TierRow,
     ) -> Result<Option<(Summary, Seat)>> {
-        let oldest = self.unapplied().0.max(row.placed_in);
+        let newest = row.as_of.min(self.series.open.index);
+        // The limit bounds the cost of a submit. The row's tier already includes the moves of older seats.
+        let oldest = self.unapplied().0.max(row.placed_in).max(newest.saturating_sub(KEEP_MAX));
         // The first period has the entry, unless that was removed, cleared or discarded by a rewind.
-        for index in (oldest..=row.as_of.min(self.series.open.index)).rev() {
+        for index in (oldest..=newest).rev() {
             if let Some(period) = self.board.stored_summary(self.series, index).await?
                 && let Some(seat) =
                     Standings::new(self.board, &period).get(member).await?.and_then(|it| it.seat)

@@ -65,7 +65,8 @@ impl DataType for Boards {
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {
         let board: Board<OrderedBytes> = kvs.existing_board(&*selection.name);
         let values = Values::of(kvs, &selection.name).await?;
-        let mut info = board.info().await?.ok_or_else(|| super::nothing_named(&selection.name))?;
+        let mut info =
+            board.full_info().await?.ok_or_else(|| super::nothing_named(&selection.name))?;
         let (selected, periods) = match selection.period {
             Some(period) => {
                 let period = board.period(period).top(0).await?.period;

@@ -40,7 +40,7 @@ pub(super) async fn run(command: AmendCommand, target: &Target, out: &mut Output
             alteration.winners = winners;
             let board = query::board(entities, name, None).raw();
             // A user who may only write gets no warning.
-            let before = board.info().await.ok().flatten();
+            let before = board.full_info().await.ok().flatten();
             let altered = board.alter(alteration).await?;
             if let Some(count @ 1..) = before.map(|info| deleted_entries(&info, &alteration)) {
                 let warning =
