@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::codec::Bytes;
-use crate::error::Result;
+use crate::error::{DbaError, Outcome, Result};
 use crate::limits::{LimitError, at_most};
 
 /// The start of a [timed](IdempotencyKey::timed) key.
@@ -136,6 +136,39 @@ impl KeyParts {
 pub struct IdempotentRequest {
     pub(crate) key: KeyParts,
     pub(crate) digest: u64,
+}
+
+/// Identifies the attempt that has claimed a request's idempotency key. The token is valid until a retry takes the claim over.
+///
+/// ```
+/// use kvs_core::entity::idempotency::{FencingToken, IdempotencyKey};
+///
+/// let request = IdempotencyKey::new("save-1")?.request(b"PUT /save");
+/// let token = FencingToken { request, claim: b"attempt 1".to_vec() };
+/// # Ok::<(), kvs_core::DbaError>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FencingToken {
+    /// The request that was claimed.
+    pub request: IdempotentRequest,
+    /// What the key stores as its reply while the attempt holds the claim.
+    pub claim: Vec<u8>,
+}
+
+impl FencingToken {
+    /// Returns the error of a write whose token is no longer valid.
+    ///
+    /// ```
+    /// assert!(kvs_core::entity::idempotency::FencingToken::revoked().is_retryable());
+    /// ```
+    pub fn revoked() -> DbaError {
+        DbaError::Ring {
+            operation: "write",
+            reason: "this attempt has lost the claim to its idempotency key".to_owned(),
+            outcome: Outcome::NotApplied,
+            is_retryable: true,
+        }
+    }
 }
 
 impl IdempotentRequest {

@@ -29,7 +29,7 @@ pub(super) struct Operation {
     pub(super) varies: bool,
     /// Whether the handler itself honours the [idempotency key](super::idempotency).
     pub(super) handles_key: bool,
-    /// Whether the handler commits its write [together with the key's claim](super::idempotency::fenced).
+    /// Whether the handler writes [only while it holds the key's claim](super::idempotency::fenced).
     pub(super) is_fenced: bool,
 }
 

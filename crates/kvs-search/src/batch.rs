@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kvs_core::entity::idempotency::FencingToken;
 use tokio::sync::oneshot;
 
 use crate::document::Change;
@@ -15,11 +16,13 @@ pub(crate) struct Batch {
     pub(crate) changes: Vec<Change>,
     /// The source position at which they were read, if the index follows a source.
     pub(crate) moment: Option<Moment>,
+    /// If present, the changes are applied only while it is valid.
+    pub(crate) token: Option<FencingToken>,
 }
 
 impl From<Vec<Change>> for Batch {
     fn from(changes: Vec<Change>) -> Self {
-        Self { changes, moment: None }
+        Self { changes, moment: None, token: None }
     }
 }
 
@@ -64,7 +67,7 @@ mod tests {
             (at(1, 10), None),
             (at(2, 3), Some(false)),
         ] {
-            let batch = Batch { changes: Vec::new(), moment: Some(moment) };
+            let batch = Batch { changes: Vec::new(), moment: Some(moment), token: None };
             assert_eq!(batch.check(&mut followed).ok(), expected, "{moment:?}");
         }
         let schema = HashSchema::new(["p:"]);
@@ -79,7 +82,7 @@ mod tests {
             (at(9, 3), true),
             (at(8, 4), false),
         ] {
-            let batch = Batch { changes: Vec::new(), moment: Some(moment) };
+            let batch = Batch { changes: Vec::new(), moment: Some(moment), token: None };
             assert_eq!(batch.check(&mut hashes).is_ok(), is_taken, "{moment:?}");
         }
         assert_eq!(hashes.as_ref().unwrap().hashes().unwrap().unwrap(), schema);

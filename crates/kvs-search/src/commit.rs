@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kvs_core::Outcome;
+use kvs_core::entity::idempotency::FencingToken;
 use kvs_core::env::{Background, after, blocking, uncancelled};
 use kvs_core::memory::Pool;
 use metrics::counter;
@@ -164,8 +165,19 @@ impl Shared {
         };
         let before = self.changed.mark();
         self.local.forget_failure();
-        let written = writer.write(batches, &self.local).await;
+        // The writer can only replace the manifest that it has now. So if a token is revoked after this check, the retry's write
+        // either comes after this commit, or makes it fail.
+        let are_admitted = self.check_tokens(&batches).await?;
+        let admitted = batches.into_iter().zip(&are_admitted).filter(|it| *it.1).map(|it| it.0);
+        let admitted: Vec<_> = admitted.collect();
+        let written = writer.write(admitted, &self.local).await;
         let (writer, refused) = written.map_err(|error| self.local.explained(error))?;
+        let mut refused = refused.into_iter();
+        let refusal = |is_admitted| match is_admitted {
+            true => refused.next().flatten(),
+            false => Some(FencingToken::revoked().into()),
+        };
+        let refused: Vec<_> = are_admitted.into_iter().map(refusal).collect();
         if refused.iter().any(Option::is_none) {
             self.changed.raise(before, changes_of(writer.manifest().1)?);
         }
@@ -176,6 +188,17 @@ impl Shared {
             tracing::debug!(%error, "failed to delete merged index files; the next commit will retry");
         }
         Ok((writer, refused))
+    }
+
+    /// Returns for each batch whether it has a valid token, or needs none.
+    async fn check_tokens(&self, batches: &[Arc<Batch>]) -> Result<Vec<bool>> {
+        let tokens: Vec<_> = batches.iter().filter_map(|it| it.token.as_ref()).collect();
+        let mut are_valid = match &self.source {
+            Some(source) if !tokens.is_empty() => source.are_valid(&self.name, &tokens).await?,
+            _ => Vec::new(),
+        }
+        .into_iter();
+        Ok(batches.iter().map(|it| it.token.is_none() || are_valid.next() == Some(true)).collect())
     }
 
     pub(crate) async fn take(self: &Arc<Self>) -> Result<Writer> {
@@ -287,7 +310,11 @@ mod tests {
             let followed = Some(FollowState { table: "t".to_owned(), moment });
             Publisher::take_to_follow(files, env, Some((&about, &meta)), followed).await.unwrap();
             let moment = Some(Moment { number, changes: 1 });
-            index.shared.write(vec![Batch { changes: Vec::new(), moment }]).await.unwrap();
+            index
+                .shared
+                .write(vec![Batch { changes: Vec::new(), moment, token: None }])
+                .await
+                .unwrap();
         }
     }
 

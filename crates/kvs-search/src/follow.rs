@@ -49,7 +49,7 @@ impl Batch {
             }
             None => Change::Delete { key: key.clone() },
         });
-        Self { changes: changes.collect(), moment: Some(news.moment) }
+        Self { changes: changes.collect(), moment: Some(news.moment), token: None }
     }
 }
 

@@ -30,7 +30,10 @@ impl Shared {
             Task::Rebuild => self.continue_rebuild().await.map(Outcome::Changed),
             Task::Change(changes) => self.write_locally(changes.into()).await,
             Task::Follow(moment, changes) => {
-                self.write_locally(Batch { changes, moment: Some(moment) }).await
+                self.write_locally(Batch { changes, moment: Some(moment), token: None }).await
+            }
+            Task::FencedChange(changes, token) => {
+                self.write_locally(Batch { changes, moment: None, token: Some(token) }).await
             }
             Task::CatchUp => {
                 let this = self.clone();
@@ -86,9 +89,10 @@ impl Shared {
             return self.write(batches).await;
         }
         for (done, batch) in batches.into_iter().enumerate() {
-            let request = Request(match batch.moment {
-                None => Task::Change(batch.changes.clone()),
-                Some(moment) => Task::Follow(moment, batch.changes.clone()),
+            let request = Request(match (batch.moment, &batch.token) {
+                (Some(moment), _) => Task::Follow(moment, batch.changes.clone()),
+                (None, Some(token)) => Task::FencedChange(batch.changes.clone(), token.clone()),
+                (None, None) => Task::Change(batch.changes.clone()),
             });
             let changed = match self.forward(&request).await {
                 Ok(Some(Answer(Outcome::Changed(_)))) => Ok(()),

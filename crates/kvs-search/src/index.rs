@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use futures_core::future::BoxFuture;
+use kvs_core::entity::idempotency::FencingToken;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -31,18 +32,33 @@ const BATCH_BYTES: usize = 8 << 20;
 /// Clones are handles to the same index.
 pub struct Index<T> {
     pub(crate) shared: Arc<Shared>,
+    token: Option<FencingToken>,
     documents: PhantomData<fn() -> T>,
 }
 
 impl<T> Clone for Index<T> {
     fn clone(&self) -> Self {
-        Self::new(self.shared.clone())
+        Self::new(self.shared.clone()).fenced(self.token.clone())
     }
 }
 
 impl<T> Index<T> {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, documents: PhantomData }
+        Self { shared, token: None, documents: PhantomData }
+    }
+
+    /// Returns a handle whose puts and deletes are applied only while the entity that is named like the index stores the claim of
+    /// `token`.
+    ///
+    /// ```
+    /// # use kvs_core::entity::idempotency::FencingToken;
+    /// # async fn example(films: kvs_search::Index<serde_json::Value>, token: FencingToken) -> kvs_search::Result<()> {
+    /// films.fenced(Some(token)).delete(["7"]).await?;
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn fenced(self, token: Option<FencingToken>) -> Self {
+        Self { token, ..self }
     }
 }
 
@@ -248,7 +264,7 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
     }
 
     fn write(&self, changes: Result<Vec<Change>>) -> BoxFuture<'static, Result<()>> {
-        let shared = self.shared.clone();
+        let (shared, token) = (self.shared.clone(), self.token.clone());
         Box::pin(async move {
             let (mut batches, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
             for change in changes? {
@@ -260,7 +276,8 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
                 }
             }
             batches.extend(Some(batch).filter(|batch| !batch.is_empty()));
-            shared.change(batches.into_iter().map(Batch::from).collect()).await
+            let batch = |changes| Batch { changes, moment: None, token: token.clone() };
+            shared.change(batches.into_iter().map(batch).collect()).await
         })
     }
 }

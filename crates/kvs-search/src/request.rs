@@ -1,6 +1,7 @@
 //! Serializable requests to an index, which run locally or are forwarded to another process.
 
 use async_trait::async_trait;
+use kvs_core::entity::idempotency::FencingToken;
 use serde::{Deserialize, Serialize};
 
 use crate::document::Change;
@@ -29,6 +30,8 @@ pub(crate) enum Task {
     Rebuild,
     /// Indexes all earlier changes of the source that the index follows.
     CatchUp,
+    /// Like `Change`, but only while the token is valid.
+    FencedChange(Vec<Change>, FencingToken),
 }
 
 /// The response to a [`Request`].
@@ -73,12 +76,12 @@ impl Request {
 
     /// Returns whether the request is read-only.
     pub fn is_query(&self) -> bool {
-        !matches!(self.0, Task::Change(_) | Task::Follow(..) | Task::Rebuild | Task::CatchUp)
+        !self.overwrites() && !matches!(self.0, Task::Follow(..) | Task::Rebuild | Task::CatchUp)
     }
 
     /// Returns whether the request could overwrite newer writes if it were delayed.
     pub fn overwrites(&self) -> bool {
-        matches!(self.0, Task::Change(_))
+        matches!(self.0, Task::Change(_) | Task::FencedChange(..))
     }
 }
 

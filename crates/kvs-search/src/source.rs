@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use kvs_core::DbaError;
+use kvs_core::entity::idempotency::FencingToken;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Result, SearchError};
@@ -49,6 +50,11 @@ pub trait Source: Send + Sync + 'static {
     /// this before it returns its hits. By default, it returns none.
     async fn deleted(&self, _table: Option<&str>, _keys: Vec<String>) -> Result<Vec<String>> {
         Ok(Vec::new())
+    }
+
+    /// Returns for each of `tokens` whether the entity that is named like `index` still stores its claim. By default, none is valid.
+    async fn are_valid(&self, _index: &str, tokens: &[&FencingToken]) -> Result<Vec<bool>> {
+        Ok(vec![false; tokens.len()])
     }
 
     /// Like [`begin`](Self::begin), for hashes. `number` is different for each index that is created.

@@ -115,7 +115,7 @@ pub use kvs_core::store::DiskRoom;
 pub use kvs_sharding as sharding;
 
 pub use kvs_rng::consensus::ProposeError;
-pub use kvs_rng::coordinator::Ring;
+pub use kvs_rng::coordinator::{PreparedWrite, Ring};
 pub use kvs_rng::hash::{Hashing, HashingError, group};
 pub use kvs_rng::identity::{ClusterId, NodeId};
 pub use kvs_rng::layout::{

@@ -103,7 +103,7 @@ pub mod entities {
         Watched,
     };
     pub use kvs_core::codec::Bytes;
-    pub use kvs_core::entity::idempotency::IdempotentRequest;
+    pub use kvs_core::entity::idempotency::{FencingToken, IdempotentRequest};
     pub use kvs_core::entity::operation;
     pub use kvs_core::entity::{
         Changed, Changes, Held, KeyCount, Locks, Names, PendingCommits, Place,

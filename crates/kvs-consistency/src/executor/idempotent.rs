@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvs_core::codec::Bytes;
-use kvs_core::entity::idempotency::IdempotentRequest;
+use kvs_core::entity::idempotency::{FencingToken, IdempotentRequest};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
 
@@ -92,6 +92,26 @@ impl Executor {
             }
         }
         redirected_by.map_or(Ok(None), |name| Err(partly_restored(name)))
+    }
+
+    /// Returns whether the entity `name` still stores the claim that `token` stands for.
+    ///
+    /// ```
+    /// # use kvs_core::entity::idempotency::FencingToken;
+    /// # async fn example(kvs: kvs_consistency::Executor, token: FencingToken) -> kvs_core::Result<()> {
+    /// if !kvs.is_token_valid(b"saves", &token).await? {
+    ///     return Err(FencingToken::revoked());
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails if the entity can't be read.
+    pub async fn is_token_valid(&self, name: &[u8], token: &FencingToken) -> Result<bool> {
+        match self.stored_reply(&BTreeSet::from([name.to_vec()]), &token.request).await {
+            Err(DbaError::CommandReused { .. }) => Ok(false),
+            found => Ok(found?.is_some_and(|reply| reply == token.claim)),
+        }
     }
 }
 

@@ -40,7 +40,7 @@ use crate::error::{DbaError, Outcome, Result};
 use crate::limits::{BATCH_BYTES_MAX, at_most};
 use crate::scan::Scan;
 
-pub use crate::idempotency_key::{IdempotencyKey, IdempotentRequest};
+pub use crate::idempotency_key::{FencingToken, IdempotencyKey, IdempotentRequest};
 
 /// The maximum size of a stored reply in bytes, which leaves 1 MiB of a batch for the command's own writes.
 pub const REPLY_BYTES_MAX: usize = BATCH_BYTES_MAX - (1 << 20);

@@ -14,6 +14,7 @@ use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use crate::auth::Caller;
+use crate::idempotency::fenced::Fence;
 use crate::request::{JsonBody, Parameters, Path, Store};
 use crate::response::{ApiError, ApiResult, Json, JsonObject, NoContent};
 use crate::rights::{check_index, forbidden};
@@ -196,9 +197,10 @@ async fn put(
     Store(kvs): Store,
     Caller(user): Caller,
     Path((name, key)): Path<(String, String)>,
+    fence: Fence,
     JsonBody(JsonObject(document)): JsonBody<JsonObject>,
 ) -> ApiResult<NoContent> {
-    index(&kvs, &user, Right::Write, &name).await?.put([(key, document)]).await?;
+    fence.index(index(&kvs, &user, Right::Write, &name).await?)?.put([(key, document)]).await?;
     Ok(NoContent)
 }
 
@@ -207,8 +209,9 @@ async fn delete(
     Store(kvs): Store,
     Caller(user): Caller,
     Path((name, key)): Path<(String, String)>,
+    fence: Fence,
 ) -> ApiResult<NoContent> {
-    index(&kvs, &user, Right::Write, &name).await?.delete([key]).await?;
+    fence.index(index(&kvs, &user, Right::Write, &name).await?)?.delete([key]).await?;
     Ok(NoContent)
 }
 

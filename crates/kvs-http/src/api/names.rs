@@ -114,7 +114,7 @@ async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Enti
 
 /// Deletes an entity.
 async fn delete(Store(kvs): Store, Path(name): Path<String>, fence: Fence) -> ApiResult<NoContent> {
-    match fence.remove(&kvs, &name).await? {
+    match fence.remove(&kvs, name.as_bytes()).await? {
         true => Ok(NoContent),
         false => Err(missing(&kvs, &name).await),
     }
@@ -143,7 +143,7 @@ async fn expire(
     if ms > TIME_MS_MAX {
         return Err(ApiError::bad_request(format!("the time exceeds {TIME_MS_MAX} ms")));
     }
-    set_expiry(&kvs, name.as_bytes(), expiry, &options).await
+    set_expiry(&kvs, &name, expiry, &options).await
 }
 
 /// Removes an entity's TTL, if it has one.
@@ -152,22 +152,22 @@ async fn persist(
     WriteOptions(options): WriteOptions,
     Path(name): Path<String>,
 ) -> ApiResult<NoContent> {
-    set_expiry(&kvs, name.as_bytes(), Expiry::Never, &options).await
+    set_expiry(&kvs, &name, Expiry::Never, &options).await
 }
 
-pub(super) async fn set_expiry(
+async fn set_expiry(
     kvs: &Kvs,
-    name: &[u8],
+    name: &str,
     expiry: Expiry,
     options: &CallOptions,
 ) -> ApiResult<NoContent> {
     match kvs.entities().expire(name, expiry, ExpiryCondition::Always, options).await? {
         true => Ok(NoContent),
-        false => Err(not_found(&String::from_utf8_lossy(name))),
+        false => Err(not_found(name)),
     }
 }
 
-fn not_found(name: &str) -> ApiError {
+pub(super) fn not_found(name: &str) -> ApiError {
     ApiError::not_found(format!("there is no entity named {name:?}"))
 }
 

@@ -11,6 +11,7 @@ use kvs_frontend::types::{limits, record, siblings};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::idempotency::fenced::Fence;
 use crate::request::{FullBody, Parameters, Path, Store};
 use crate::response::{ApiError, ApiResult, Expiring, Json, NoContent, StoredValue};
 use crate::route::{Parameter, Route};
@@ -128,6 +129,7 @@ async fn put(
     Store(kvs): Store,
     Path(key): Path<String>,
     mut parameters: Parameters,
+    fence: Fence,
     body: FullBody,
 ) -> ApiResult<NoContent> {
     let (is_typed, ttl) = (parameters.flag("typed")?, parameters.parse::<Period>("for")?);
@@ -138,10 +140,8 @@ async fn put(
         None => CallOptions::default(),
     };
     let key = Key::from(&*key);
-    let put = match causal_token(&key, &mut parameters)? {
-        Some(token) => siblings::ring(&kvs)?.put_with_token(&key, value, &token, &options).await,
-        None => kvs.records().put_with(&key, value, &options).await,
-    };
+    let token = causal_token(&key, &mut parameters)?;
+    let put = fence.write_record(&kvs, &key, Some(value), token.as_ref(), &options).await;
     put.map_err(limits::for_string(length))?;
     Ok(NoContent)
 }
@@ -151,12 +151,11 @@ async fn delete(
     Store(kvs): Store,
     Path(key): Path<String>,
     mut parameters: Parameters,
+    fence: Fence,
 ) -> ApiResult<NoContent> {
     let (key, options) = (Key::from(&*key), CallOptions::default());
-    match causal_token(&key, &mut parameters)? {
-        Some(token) => siblings::ring(&kvs)?.delete_with_token(&key, &token, &options).await?,
-        None => kvs.records().delete(&key).await?,
-    }
+    let token = causal_token(&key, &mut parameters)?;
+    fence.write_record(&kvs, &key, None, token.as_ref(), &options).await?;
     Ok(NoContent)
 }
 

@@ -23,6 +23,7 @@ use super::schemas::{Shaped, TableInfo};
 use crate::app::App;
 use crate::auth::Caller;
 use crate::cursor::Cursor;
+use crate::idempotency::fenced::Fence;
 use crate::operation::{Describe, Operation};
 use crate::request::{FullBody, JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::response::{ApiError, ApiResult, Json, JsonObject, NoContent, Upserted};
@@ -88,6 +89,7 @@ async fn create(
     Caller(user): Caller,
     Store(kvs): Store,
     Path(name): Path<String>,
+    fence: Fence,
     JsonBody(declared): JsonBody<TableDeclaration>,
 ) -> ApiResult<NoContent> {
     let mut indexes = Indexes::new();
@@ -102,7 +104,7 @@ async fn create(
     let may_read = access::may_read(&user, kvs.selected_database(), name.as_bytes());
     // Building the indexes continues even if the client disconnects.
     uncancelled(async move {
-        let table = kvs.entities().table::<Value, JsonRecord>(&*name, &indexes).await;
+        let table = fence.tables(&kvs).table::<Value, JsonRecord>(&*name, &indexes).await;
         let table = table.map_err(|error| redact_index_error(error, may_read))?;
         if !types.is_empty() {
             table.declare_columns(&types).await?;

@@ -2,6 +2,9 @@
 
 use std::iter;
 
+use axum::http::StatusCode;
+use futures_util::FutureExt;
+use kvs::entities::{Bytes, Executor};
 use kvs::internal::redact_marker;
 use kvs::timeline::{Merge, TimelineCursor, UNREAD_MAX};
 use kvs::{Kvs, Raw};
@@ -12,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::replies::{AddedCount, AddedOne};
+use crate::idempotency::fenced::Fence;
 use crate::request::{JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::response::{ApiError, ApiResult, Json, NoContent};
 use crate::route::{Needs, Parameter, Route};
@@ -158,12 +162,19 @@ async fn mark_all(
     Store(kvs): Store,
     scope: Scope,
     Path(name): Path<String>,
+    fence: Fence,
 ) -> ApiResult<Json<MarkerMoved>> {
-    let has_moved = match followed(&kvs, &scope, &name).await?.newest().await? {
-        Some(newest) => kvs.timeline::<Raw>(name).mark(&newest).await?,
-        None => false,
+    let Some(newest) = followed(&kvs, &scope, &name).await?.newest().await? else {
+        return Ok(Json(MarkerMoved { moved: false }));
     };
-    Ok(Json(MarkerMoved { moved: has_moved }))
+    let (name, newest) = (name.as_bytes(), &newest);
+    let mark =
+        |step: Executor| async move { step.timeline::<Raw>(name).mark(newest).await }.boxed();
+    let respond = |moved| {
+        let body = serde_json::to_vec(&MarkerMoved { moved }).unwrap_or_default();
+        Some((StatusCode::OK, Bytes(body)))
+    };
+    Ok(Json(MarkerMoved { moved: fence.commit(&kvs, name, &mark, respond).await? }))
 }
 
 async fn unread(

@@ -44,15 +44,32 @@ fn runs_here(id: &[u8]) -> bool {
     RUNNING.lock().contains(id)
 }
 
-/// Returns whether every node either is down or denies that it runs the attempt `id`.
-pub(crate) async fn has_died(kvs: &Kvs, id: &[u8; 16]) -> bool {
+/// What the nodes know about an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// A node runs it, or is up and doesn't say.
+    Running,
+    /// The nodes that are up deny it. One of the others may be paused, and resume it later.
+    Unreachable,
+    /// All nodes deny it.
+    Ended,
+}
+
+/// Asks the nodes whether they run the attempt `id`.
+pub(crate) async fn progress(kvs: &Kvs, id: &[u8; 16]) -> Progress {
     if runs_here(id) {
-        return false;
+        return Progress::Running;
     }
-    let Some(node) = kvs.node() else { return true };
-    let Some(status) = node.status().await else { return false };
+    let Some(node) = kvs.node() else { return Progress::Ended };
+    let Some(status) = node.status().await else { return Progress::Running };
     let owners = node.owners();
-    let peers = status.members.iter().filter(|it| it.id != node.id() && it.state.is_some());
-    let calls: Vec<_> = peers.map(|peer| SERVICE.call(&*owners, peer.id, id.to_vec())).collect();
-    join_all(calls).await.into_iter().all(|reply| reply.is_ok_and(|it| it == [0]))
+    let peers = status.members.iter().filter(|it| it.id != node.id());
+    let is_any_down = peers.clone().any(|it| it.state.is_none());
+    let up = peers.filter(|it| it.state.is_some());
+    let calls: Vec<_> = up.map(|peer| SERVICE.call(&*owners, peer.id, id.to_vec())).collect();
+    match join_all(calls).await.into_iter().all(|reply| reply.is_ok_and(|it| it == [0])) {
+        false => Progress::Running,
+        true if is_any_down => Progress::Unreachable,
+        true => Progress::Ended,
+    }
 }

@@ -6,15 +6,17 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use kvs::entities::{Bytes, Executor};
+use kvs::entities::{Bytes, Executor, FencingToken};
 use kvs::env::Env;
 use kvs::{CallOptions, CommandId, DbaError, Kvs, Outcome, Value};
 use serde::{Deserialize, Serialize};
 
-use super::attempts::{self, Attempt};
+use super::attempts::{self, Attempt, Progress};
 use super::digest::{BodyHashes, Digest};
 use super::memory::Slot;
 use crate::error::ErrorCode;
@@ -24,7 +26,7 @@ use crate::stored_response::StoredResponse;
 
 /// The name that remembers the keys of requests without a name. An entity may have it too, because keys aren't data.
 pub(crate) const NO_NAME: &str = "/v1";
-/// A repeatable request takes over a claim of this age, even if its attempt is not known to have died.
+/// A retry takes over a fenced claim of this age, even if its attempt is still running.
 const ABANDONED_AFTER_MS: u64 = 60_000;
 /// Keeps a very short window from turning the renewal of a claim into a busy loop.
 const RENEWAL_PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -44,7 +46,7 @@ pub(super) enum State {
     /// The [`CommandId`] of the attempt that has claimed the key.
     Running([u8; 16]),
     Ended(End),
-    /// Like `Running`, for a [fenced](super::fenced) attempt, which has changed nothing yet.
+    /// Like `Running`, for a [fenced](super::fenced) attempt, which a retry may take over at any time.
     Fenced([u8; 16]),
 }
 
@@ -60,8 +62,11 @@ pub(crate) struct Claim {
     attempt: Attempt,
     /// Whether running the request twice in a row does the same as running it once.
     is_repeatable: bool,
-    /// Whether the request changes data only through [`commit`](Self::commit).
+    /// Whether the request changes data only while its [`token`](Self::token) is valid.
     is_fenced: bool,
+    token: OnceLock<FencingToken>,
+    /// Whether a [`commit`](Self::commit) has stored the response.
+    has_response: AtomicBool,
     /// The digest of the request's body.
     pub(super) body: Digest,
 }
@@ -81,10 +86,11 @@ impl Claim {
 
     fn of(storage: Storage, id: CommandId, is_repeatable: bool) -> Self {
         let (attempt, body) = (Attempt::begin(id), Digest::default());
-        Self { storage, attempt, is_repeatable, is_fenced: false, body }
+        let (token, has_response) = (OnceLock::new(), AtomicBool::new(false));
+        Self { storage, attempt, is_repeatable, is_fenced: false, token, has_response, body }
     }
 
-    /// Sets whether the request changes data only through [`commit`](Self::commit).
+    /// Sets whether the request changes data only while its [`token`](Self::token) is valid.
     pub(super) fn fenced(self, is_fenced: bool) -> Self {
         Self { is_fenced, ..self }
     }
@@ -132,35 +138,67 @@ impl Claim {
         StoredResponse { status: status.as_u16(), body, request_digest }
     }
 
-    /// Runs `change` in a transaction on the claim's entity, unless the attempt has lost its claim. If `change` returns a
-    /// response, the transaction stores it. Otherwise it renews the claim.
-    pub(super) async fn commit<T, E, F>(&self, change: impl Fn(&Executor) -> F) -> Result<T, E>
+    /// Returns whether the response was stored together with the write.
+    pub(super) fn has_response(&self) -> bool {
+        self.has_response.load(Ordering::Relaxed)
+    }
+
+    /// Returns the token of a claim that was taken in an entity.
+    pub(super) fn token(&self) -> Result<&FencingToken, DbaError> {
+        self.token.get().ok_or_else(FencingToken::revoked)
+    }
+
+    /// Fails if the attempt has lost its claim.
+    pub(super) async fn check(&self) -> Result<(), DbaError> {
+        let Storage::Entity { kvs, .. } = &self.storage else {
+            return Err(FencingToken::revoked());
+        };
+        self.check_in(kvs.entities()).await
+    }
+
+    async fn check_in(&self, entities: &Executor) -> Result<(), DbaError> {
+        if let Storage::Entity { names, .. } = &self.storage
+            && let Some(name) = names.first()
+            && entities.is_token_valid(name, self.token()?).await?
+        {
+            return Ok(());
+        }
+        Err(FencingToken::revoked())
+    }
+
+    /// Runs `change` in a transaction on the claim's entity and on `name`, unless the attempt has lost its claim. If `change`
+    /// returns a response, the transaction stores it. Otherwise it renews the claim.
+    pub(super) async fn commit<T, E, F>(
+        &self,
+        name: Option<&[u8]>,
+        change: impl Fn(&Executor) -> F,
+    ) -> Result<T, E>
     where
         E: From<DbaError>,
         F: Future<Output = Result<(T, Option<(StatusCode, Bytes)>), E>>,
     {
-        let Storage::Entity { kvs, names, request } = &self.storage else {
-            return Err(lost_claim().into());
+        let Storage::Entity { kvs, names, .. } = &self.storage else {
+            return Err(FencingToken::revoked().into());
         };
-        let (options, env) = (CallOptions::default(), Env::system());
-        let committing = kvs.entities().transact(names.clone(), &options, &env, |step| {
+        let (options, env, mut locked) = (CallOptions::default(), Env::system(), names.clone());
+        locked.extend(name.map(<[u8]>::to_vec));
+        let committing = kvs.entities().transact(locked, &options, &env, |step| {
             let changing = change(&step);
             async move {
-                let mut request = request.clone();
-                let found = request.find_reply(&step, names).await?;
-                if found != Some(self.running().to_bytes()?) {
-                    return Err(E::from(lost_claim()));
-                }
+                self.check_in(&step).await?;
                 let (value, response) = changing.await?;
+                let has_response = response.is_some();
                 let state = match response {
                     Some((status, body)) => State::Ended(End::Done(self.response(status, body))),
                     None => self.running(),
                 };
-                step.store_reply(names, request.request(), state.to_bytes()?).await?;
-                Ok::<T, E>(value)
+                step.store_reply(names, &self.token()?.request, state.to_bytes()?).await?;
+                Ok::<_, E>((value, has_response))
             }
         });
-        committing.await
+        let (value, has_response) = committing.await?;
+        self.has_response.fetch_or(has_response, Ordering::Relaxed);
+        Ok(value)
     }
 
     /// Keeps a fenced claim from expiring during a request that takes longer than the key's `window`.
@@ -169,7 +207,7 @@ impl Claim {
             tokio::time::sleep((window / 4).max(RENEWAL_PAUSE_MIN)).await;
             if self.is_fenced {
                 // If the claim is lost, the request's own commit reports that.
-                self.commit(|_| std::future::ready(Ok::<_, DbaError>(((), None)))).await.ok();
+                self.commit(None, |_| std::future::ready(Ok::<_, DbaError>(((), None)))).await.ok();
             }
         }
     }
@@ -197,37 +235,33 @@ impl Claim {
     /// Claims the key, or returns the state that prevents it.
     async fn try_take(&self) -> ApiResult<Option<State>> {
         let found = self.store_if(&|state| self.may_follow(state), self.running()).await?;
-        if let (Some(dead), Storage::Entity { kvs, .. }) = (&found, &self.storage)
-            && let Some(other) = self.replaceable_attempt(dead)
-            && attempts::has_died(kvs, other.as_bytes()).await
-        {
-            return self
-                .store_if(&|state| state == dead || self.may_follow(state), self.running())
-                .await;
+        let (Some(held), Storage::Entity { kvs, .. }) = (&found, &self.storage) else {
+            return Ok(found);
+        };
+        let may_take_over = match held {
+            State::Fenced(id) => attempts::progress(kvs, id).await != Progress::Running,
+            // Nothing would stop this attempt if its node was only paused.
+            State::Running(id) if self.is_repeatable => {
+                attempts::progress(kvs, id).await == Progress::Ended
+            }
+            _ => false,
+        };
+        if !may_take_over {
+            return Ok(found);
         }
-        Ok(found)
+        self.store_if(&|state| state == held || self.may_follow(state), self.running()).await
     }
 
-    /// Returns whether this attempt may run after the one that has left `state`.
+    /// Returns whether this attempt may run after the one that has left `state`, wherever that one is.
     fn may_follow(&self, state: &State) -> bool {
         match state {
-            State::Ended(End::Done(_)) => false,
+            State::Ended(End::Done(_)) | State::Running(_) => false,
             State::Ended(End::NotApplied) => true,
             State::Ended(End::Unknown) => self.is_repeatable,
-            State::Running(_) | State::Fenced(_) => {
-                let age_ms =
-                    |it: CommandId| self.attempt.id().made_ms().saturating_sub(it.made_ms());
-                self.replaceable_attempt(state).is_some_and(|it| age_ms(it) >= ABANDONED_AFTER_MS)
+            State::Fenced(other) => {
+                let other_ms = CommandId::from_bytes(*other).made_ms();
+                self.attempt.id().made_ms().saturating_sub(other_ms) >= ABANDONED_AFTER_MS
             }
-        }
-    }
-
-    /// Returns the attempt that holds the claim, if this one may take over once that has died.
-    fn replaceable_attempt(&self, state: &State) -> Option<CommandId> {
-        match state {
-            State::Running(id) if self.is_repeatable => Some(CommandId::from_bytes(*id)),
-            State::Fenced(id) => Some(CommandId::from_bytes(*id)),
-            _ => None,
         }
     }
 
@@ -247,7 +281,12 @@ impl Claim {
             let found = request.find_reply(&step, names).await?;
             match found.map(|bytes| State::from_bytes(&bytes)).transpose()? {
                 Some(state) if !may_replace(&state) => Ok(Some(state)),
-                _ => step.store_reply(names, request.request(), new.clone()).await.map(|()| None),
+                _ => {
+                    let (request, claim) = (request.request().clone(), self.running().to_bytes()?);
+                    step.store_reply(names, &request, new.clone()).await?;
+                    self.token.get_or_init(|| FencingToken { request, claim });
+                    Ok(None)
+                }
             }
         });
         let stored: Result<Option<State>, DbaError> = stored.await;
@@ -266,15 +305,6 @@ pub(super) fn in_progress() -> ApiError {
     conflict(problem, true).with_code(ErrorCode::InProgress)
 }
 
-fn lost_claim() -> DbaError {
-    DbaError::Ring {
-        operation: "write",
-        reason: "this attempt has lost the claim to its idempotency key".to_owned(),
-        outcome: Outcome::NotApplied,
-        is_retryable: true,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -286,6 +316,17 @@ mod tests {
 
     fn keyed_request() -> KeyedRequest {
         KeyedRequest::new(IdempotencyKey::new("k").unwrap().request(b""), None)
+    }
+
+    impl Claim {
+        /// Prepares a fenced attempt on the entity `name`. Each one takes over from those of earlier `minutes`.
+        pub(crate) fn fenced_after(kvs: &Kvs, minutes: u64) -> Arc<Self> {
+            let now_ms = 1_000 + minutes * ABANDONED_AFTER_MS;
+            Arc::new(Self {
+                attempt: Attempt::begin(CommandId::new(&Env::manual(now_ms, now_ms).0)),
+                ..Self::new(kvs, "name", keyed_request(), false).fenced(true)
+            })
+        }
     }
 
     fn done() -> StoredResponse {
@@ -322,13 +363,7 @@ mod tests {
     async fn only_the_attempt_that_holds_a_fenced_claim_changes_the_file() {
         let kvs = Kvs::memory();
         kvs.files("name").put_bytes("log", b"").await.unwrap();
-        let [late, retry, last] = [0, 1, 2].map(|minutes| {
-            let now_ms = 1_000 + minutes * ABANDONED_AFTER_MS;
-            Arc::new(Claim {
-                attempt: Attempt::begin(CommandId::new(&Env::manual(now_ms, now_ms).0)),
-                ..Claim::new(&kvs, "name", keyed_request(), false).fenced(true)
-            })
-        });
+        let [late, retry, last] = [0, 1, 2].map(|minutes| Claim::fenced_after(&kvs, minutes));
         let files = |claim: &Arc<Claim>| {
             let respond = |size: u64| (StatusCode::OK, Bytes(size.to_string().into()));
             Fence(Some(claim.clone())).files(kvs.files("name"), respond)
@@ -340,7 +375,7 @@ mod tests {
         files(&retry).append_bytes("log", b"once").await.unwrap();
         files(&late).put_bytes("log", b"late").await.unwrap_err();
         files(&late).delete("log").await.unwrap_err();
-        let removed = Fence(Some(late.clone())).remove(&kvs, "name").await;
+        let removed = Fence(Some(late.clone())).remove(&kvs, b"name").await;
         assert!(removed.unwrap_err().is_retryable());
         assert!(late.end(End::NotApplied).await);
 
@@ -356,8 +391,8 @@ mod tests {
             (Some(End::NotApplied), false, 0, Ok(None)),
             (Some(End::Unknown), true, 0, Ok(None)),
             (Some(End::Unknown), false, 0, Err(409)),
-            (None, true, ABANDONED_AFTER_MS - 1, Err(409)),
-            (None, true, ABANDONED_AFTER_MS, Ok(None)),
+            // The first attempt isn't fenced, and may still write.
+            (None, true, ABANDONED_AFTER_MS, Err(409)),
             (None, false, ABANDONED_AFTER_MS, Err(409)),
         ] {
             let (kvs, request) = (Kvs::memory(), keyed_request());

@@ -2,8 +2,8 @@
 //!
 //! - A write that is one command takes [`WriteOptions`]. The entity stores the reply in the same batch as the write.
 //! - Every other write runs inside [`once`], which [`claim`]s the key first and stores the response afterwards.
-//!   The [middleware](super::middleware) does that for each write, so a route can't ignore the header. A [`fenced`] write,
-//!   such as an upload, stores the response together with its last step.
+//!   The [middleware](super::middleware) does that for each write, so a route can't ignore the header. A [`fenced`] write
+//!   changes nothing once a retry has taken over its claim.
 //!
 //! The keys of administrative requests stay in the node's [`memory`].
 //!
@@ -212,7 +212,7 @@ pub(super) fn once<F: Future<Output = Response> + Send>(
             response = run(body) => response,
             never = Box::pin(claim.renew(window)) => match never {},
         };
-        if route.is_fenced && response.status().is_success() {
+        if claim.has_response() && response.status().is_success() {
             return Ok(response);
         }
         let (head, body) = response.into_parts();
@@ -221,7 +221,7 @@ pub(super) fn once<F: Future<Output = Response> + Send>(
             || head.status == StatusCode::INTERNAL_SERVER_ERROR
             || head.extensions.get::<Outcome>() == Some(&Outcome::Unknown);
         let end = match (&body, head.status) {
-            // If a fenced write was applied, its response has replaced the claim, and stays.
+            // If a fenced write was applied, either its response has replaced the claim, or it is safe to repeat.
             _ if is_unknown && !route.is_fenced => End::Unknown,
             (Ok(body), status) if status.is_success() || DEPEND_ON_DATA.contains(&status) => {
                 End::Done(claim.response(status, Bytes(body.to_vec())))

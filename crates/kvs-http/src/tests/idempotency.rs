@@ -2,7 +2,9 @@
 
 use super::api::has_runnable_example;
 use super::*;
-use crate::idempotency::attempts;
+use crate::idempotency::attempts::{self, Progress};
+use crate::idempotency::claim::Claim;
+use crate::idempotency::fenced::Fence;
 use crate::route::{Needs, Route, resource};
 use crate::route_table::routes;
 
@@ -101,14 +103,78 @@ async fn a_request_with_a_key_is_applied_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_attempt_has_died_once_every_node_denies_it_or_is_down() {
+async fn an_attempt_has_ended_only_if_every_node_denies_it() {
     let (_directory, nodes) = ring().await;
-    let has_died = async || attempts::has_died(&nodes[0], &[7; 16]).await;
+    let progress = async || attempts::progress(&nodes[0], &[7; 16]).await;
     // The third node can't answer, like one without an HTTP port.
     attempts::serve_peers(&nodes[1]);
-    assert!(!has_died().await);
+    assert_eq!(progress().await, Progress::Running);
+    attempts::serve_peers(&nodes[2]);
+    kvs_testkit::eventually(async || progress().await == Progress::Ended).await;
     nodes[2].shutdown().await;
-    kvs_testkit::eventually(has_died).await;
+    kvs_testkit::eventually(async || progress().await == Progress::Unreachable).await;
+}
+
+/// Returns the fences of an attempt on the entity `name`, and of the retry that has taken over its claim.
+async fn late_and_retry(kvs: &Kvs) -> [impl Fn() -> Fence + use<>; 2] {
+    let claims = [0, 1].map(|minutes| Claim::fenced_after(kvs, minutes));
+    for claim in &claims {
+        assert_eq!(claim.take().await.unwrap(), None);
+    }
+    claims.map(|claim| move || Fence(Some(claim.clone())))
+}
+
+#[tokio::test]
+async fn a_late_attempt_changes_no_record_and_no_table() {
+    let (_directory, kvs) = cluster().await;
+    let [late, retry] = late_and_retry(&kvs).await;
+    let (key, options) = (kvs::Key::from("name"), kvs::CallOptions::default());
+    retry().write_record(&kvs, &key, Some(b"new".to_vec()), None, &options).await.unwrap();
+    for value in [Some(b"late".to_vec()), None] {
+        let error = late().write_record(&kvs, &key, value, None, &options).await.unwrap_err();
+        assert_eq!(error.outcome(), kvs::Outcome::NotApplied);
+    }
+    assert_eq!(kvs.records().get(&key).await.unwrap(), Some(b"new".to_vec()));
+
+    let indexes = kvs::Indexes::new().on(["team"]);
+    for (fence, is_created) in [(late(), false), (retry(), true)] {
+        let table = fence.tables(&kvs).table::<Value, kvs::JsonRecord>("name", &indexes).await;
+        assert_eq!(table.is_ok(), is_created);
+        assert_eq!(kvs.type_of("name").await.unwrap().is_some(), is_created);
+    }
+}
+
+#[cfg(feature = "search")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_attempt_changes_no_document() {
+    let (_directory, kvs) = cluster().await;
+    let fields = kvs::search::Fields::new().text("title");
+    let index = kvs.index::<Value>("name", &fields).await.unwrap();
+    let [late, retry] = late_and_retry(&kvs).await;
+    let put = |fence: Fence, title: &str| {
+        fence.index(index.clone()).unwrap().put([("1", json!({ "title": title }))])
+    };
+    let (new, old) = tokio::join!(put(retry(), "new"), put(late(), "late"));
+    new.unwrap();
+    assert_eq!(old.unwrap_err().outcome(), kvs::Outcome::NotApplied);
+    assert_eq!(index.search("new").await.unwrap().total, 1);
+}
+
+#[tokio::test]
+async fn a_write_to_an_escaped_key_is_applied_once() {
+    let (_directory, at) = node().await;
+    let (register, entry) = ("/v1/registers/a%5Cb", "/v1/keys/entry?key=a%5C%5Cb");
+    for (method, url, text, body, status) in [
+        ("put", register, "a", "one", 204),
+        ("put", "/v1/keys/entry/ttl?key=a%5C%5Cb&for=7d", "b", "", 204),
+        ("delete", entry, "c", "", 204),
+        ("get", register, "d", "", 404),
+        ("put", register, "e", "two", 204),
+        ("delete", entry, "c", "", 204),
+        ("get", register, "d", "", 200),
+    ] {
+        expect(&at, (method, url, &key(text), body), status, "").await;
+    }
 }
 
 #[tokio::test]

@@ -158,6 +158,7 @@ pub(super) struct RowMessage {
     expires_at_ms: Option<u64>,
     seen: Option<VersionVector>,
     timestamp: Option<Timestamp>,
+    is_last_write_wins: bool,
 }
 
 impl From<&Write> for RowMessage {
@@ -168,6 +169,7 @@ impl From<&Write> for RowMessage {
             expires_at_ms: write.expires_at_ms,
             seen: write.seen.clone(),
             timestamp: write.timestamp,
+            is_last_write_wins: write.is_last_write_wins,
         }
     }
 }
@@ -180,6 +182,7 @@ impl From<RowMessage> for Write {
             expires_at_ms: row.expires_at_ms,
             seen: row.seen,
             timestamp: row.timestamp,
+            is_last_write_wins: row.is_last_write_wins,
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::{Coordinator, RingState};
 use crate::replica::Write;
-use crate::version::{CausalToken, Read, Resolver, Sibling};
+use crate::version::{CausalToken, Read, Resolver};
 
 /// The ring as a [`Dba`]. A [`Resolver`] reduces each key's siblings to one value. Clones share state.
 ///
@@ -66,27 +66,6 @@ impl Ring {
         self.write_with_token(key, Write::delete(key.clustering()), token, options).await
     }
 
-    /// Gives a row the TTL in `options`, or removes its TTL. Returns `false` if the row doesn't exist.
-    ///
-    /// A TTL is part of a version, so each value is written again. It keeps its timestamp and supersedes only what was read, so a
-    /// concurrent write still wins.
-    #[boxed]
-    pub async fn set_ttl(&self, key: &Key, options: &CallOptions) -> Result<bool> {
-        let versions = self.coordinator.read(key, options).await?;
-        let now_ms = self.now_ms();
-        if self.resolver.resolve(key, versions.siblings(), now_ms).value().is_none() {
-            return Ok(false);
-        }
-        let repeat = |sibling: &Sibling| Write {
-            seen: Some(versions.context().clone()),
-            timestamp: Some(sibling.timestamp),
-            ..self.put_write(key.clustering(), sibling.value.clone().unwrap_or_default(), options)
-        };
-        let writes = versions.live(now_ms).map(repeat).collect();
-        self.coordinator.write(key.partition(), writes, options).await?;
-        Ok(true)
-    }
-
     /// Returns a page of all records starting at `place`, ordered by bucket, then key.
     #[boxed]
     pub async fn records(&self, place: RecordPlace, options: &CallOptions) -> Result<RecordPage> {
@@ -106,7 +85,7 @@ impl Ring {
     }
 
     /// Builds a put with the expiry from `options`. This node's clock sets the expiry time for all replicas.
-    fn put_write(
+    pub(super) fn put_write(
         &self,
         clustering: impl Into<Vec<u8>>,
         value: Vec<u8>,

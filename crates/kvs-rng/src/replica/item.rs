@@ -33,8 +33,11 @@ pub struct Write {
     pub expires_at_ms: Option<u64>,
     /// The versions that the client read, which this write supersedes. `None` supersedes all of the replica's versions.
     pub seen: Option<VersionVector>,
-    /// The timestamp of the version that this write repeats, so that it doesn't win against later ones. `None` for a new value.
+    /// A timestamp from before the write was sent, so that it doesn't win against later ones. `None` lets the replica assign one.
     pub timestamp: Option<Timestamp>,
+    /// Whether the timestamp decides about the replica's versions that `seen` doesn't cover. The write is dropped if one of them is
+    /// later, and otherwise supersedes them all.
+    pub is_last_write_wins: bool,
 }
 
 impl Write {
@@ -46,6 +49,7 @@ impl Write {
             expires_at_ms: None,
             seen: None,
             timestamp: None,
+            is_last_write_wins: false,
         }
     }
 

@@ -240,7 +240,13 @@ impl Inner {
         for ((write, index), dot) in writes.into_iter().zip(indices).zip(dots) {
             let Some(change) = changes.get_mut(index) else { continue };
             let timestamp = write.timestamp.unwrap_or(timestamp);
-            let Write { value, expires_at_ms, seen, .. } = write;
+            let Write { value, expires_at_ms, mut seen, is_last_write_wins, .. } = write;
+            if is_last_write_wins && let Some(seen) = seen.take() {
+                let is_later = |it: &Sibling| !seen.covers(it.dot) && it.timestamp > timestamp;
+                if change.item.versions.siblings().iter().any(is_later) {
+                    continue;
+                }
+            }
             let sibling = Sibling { dot, timestamp, expires_at_ms, value };
             match change.item.versions.write(sibling, seen.as_ref()) {
                 Ok(()) => change.is_changed = true,

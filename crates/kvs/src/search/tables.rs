@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::TryStreamExt;
+use futures_util::future::try_join_all;
 use kvs_consistency::{Command, Entities, Executor, Failure, TableCommand};
 use kvs_core::codec::{Bytes, JsonRecord};
+use kvs_core::entity::idempotency::FencingToken;
 use kvs_core::{CallOptions, DbaError, Outcome, Value};
 use kvs_search::{HashSchema, Moment, News, SearchError, Source};
 use kvs_sort::table::{Built, Changes, TableError, TableKey};
@@ -114,6 +116,18 @@ impl Source for Tables {
             .zip(are_deleted)
             .filter_map(|(key, is_deleted)| is_deleted.then_some(key))
             .collect())
+    }
+
+    async fn are_valid(
+        &self,
+        index: &str,
+        tokens: &[&FencingToken],
+    ) -> Result<Vec<bool>, SearchError> {
+        let mut checks = Vec::with_capacity(tokens.len());
+        for token in tokens {
+            checks.push(self.0.is_token_valid(index.as_bytes(), token));
+        }
+        Ok(try_join_all(checks).await?)
     }
 
     async fn begin_hashes(

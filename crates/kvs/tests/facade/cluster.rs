@@ -106,7 +106,8 @@ async fn a_new_ttl_hides_no_concurrent_write() {
     let kvs = start_node(temp.path()).await;
     let (ring, key) = (kvs.node().unwrap().ring(), kvs::Key::from("k"));
     let hour = kvs::CallOptions::default().lasting(std::time::Duration::from_secs(3_600));
-    assert!(!ring.set_ttl(&key, &hour).await.unwrap());
+    let set_ttl = async || ring.prepare_write(&key, &hour).await?.set_ttl(&hour).await;
+    assert!(!set_ttl().await.unwrap());
     for n in 0..30_u32 {
         kvs.put("k", &(2 * n)).await.unwrap();
         let write = async {
@@ -115,7 +116,7 @@ async fn a_new_ttl_hides_no_concurrent_write() {
             }
             kvs.put("k", &(2 * n + 1)).await.unwrap();
         };
-        assert!(tokio::join!(biased; ring.set_ttl(&key, &hour), write).0.unwrap());
+        assert!(tokio::join!(biased; set_ttl(), write).0.unwrap());
         assert_eq!(kvs.get("k").await.unwrap(), Some(2 * n + 1));
     }
     kvs.shutdown().await;

@@ -9,10 +9,11 @@ mod scan;
 use std::ops::Bound;
 use std::time::Duration;
 
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
+use kvs::entities::Executor;
 use kvs::internal::check_listing;
 use kvs::limits::PARTITION_BYTES_MAX;
-use kvs::{CallOptions, Database, Expiry, Files, Key, Kvs, Scan};
+use kvs::{CallOptions, Database, Expiry, ExpiryCondition, Files, Key, Kvs, Scan};
 use kvs_frontend::access::check_key;
 use kvs_frontend::access::users::{Denied, Right, User};
 use kvs_frontend::parse::period::Period;
@@ -24,6 +25,7 @@ use utoipa::ToSchema;
 use super::{names, records};
 use crate::auth::Caller;
 use crate::cursor::Cursor;
+use crate::idempotency::fenced::{Fence, no_content_if};
 use crate::parameter::TIME_MS_MAX;
 use crate::request::{Parameters, Store};
 use crate::response::{ApiError, ApiResult, Json, NoContent};
@@ -238,12 +240,13 @@ async fn delete(
     Store(kvs): Store,
     Caller(user): Caller,
     mut parameters: Parameters,
+    fence: Fence,
 ) -> ApiResult<NoContent> {
     let (name, is_record) = write_target(&kvs, &user, &mut parameters)?;
     if is_record {
-        kvs.records().delete(&record_key(&name)).await?;
+        fence.write_record(&kvs, &record_key(&name), None, None, &CallOptions::default()).await?;
     } else {
-        kvs.entities().remove(name, &CallOptions::default()).await?;
+        fence.remove(&kvs, &name).await?;
     }
     Ok(NoContent)
 }
@@ -252,11 +255,12 @@ async fn expire(
     Store(kvs): Store,
     Caller(user): Caller,
     mut parameters: Parameters,
+    fence: Fence,
 ) -> ApiResult<NoContent> {
     let target = write_target(&kvs, &user, &mut parameters)?;
     match parameters.parse("for")? {
         Some(Period(ttl)) if ttl.as_millis() <= TIME_MS_MAX => {
-            set_ttl(&kvs, target, Some(ttl)).await
+            set_ttl(&kvs, fence, target, Some(ttl)).await
         }
         _ => Err(ApiError::bad_request("for: the TTL is missing or too long; nothing was done")),
     }
@@ -266,22 +270,31 @@ async fn persist(
     Store(kvs): Store,
     Caller(user): Caller,
     mut parameters: Parameters,
+    fence: Fence,
 ) -> ApiResult<NoContent> {
     let target = write_target(&kvs, &user, &mut parameters)?;
-    set_ttl(&kvs, target, None).await
+    set_ttl(&kvs, fence, target, None).await
 }
 
 async fn set_ttl(
     kvs: &Kvs,
+    fence: Fence,
     (name, is_record): (Vec<u8>, bool),
     ttl: Option<Duration>,
 ) -> ApiResult<NoContent> {
     if !is_record {
         let expiry = ttl.map_or(Expiry::Never, Expiry::After);
-        return names::set_expiry(kvs, &name, expiry, &CallOptions::default()).await;
+        let (name, options) = (name.as_slice(), &CallOptions::default());
+        let expire = |step: Executor| {
+            async move { step.expire(name, expiry, ExpiryCondition::Always, options).await }.boxed()
+        };
+        return match fence.commit(kvs, name, &expire, no_content_if).await? {
+            true => Ok(NoContent),
+            false => Err(names::not_found(&String::from_utf8_lossy(name))),
+        };
     }
     let options = ttl.map(|ttl| CallOptions::default().lasting(ttl)).unwrap_or_default();
-    if !kvs_frontend::types::siblings::ring(kvs)?.set_ttl(&record_key(&name), &options).await? {
+    if !fence.record(kvs, &record_key(&name)).await?.set_ttl(&options).await? {
         return Err(no_record(&name));
     }
     Ok(NoContent)

@@ -136,7 +136,7 @@ fn the_format_is_stable() {
     let row = RowMessage::from(&Write::put("c", "v"));
     let request =
         WriteRequest { layout: 1, partition: Bytes(vec![7]), rows: vec![row], deadline_ms: 9 };
-    let expected = [1, 1, 1, 7, 1, 1, b'c', 1, 1, b'v', 0, 0, 0, 9];
+    let expected = [1, 1, 1, 7, 1, 1, b'c', 1, 1, b'v', 0, 0, 0, 0, 9];
     assert_eq!(encode(&request).unwrap(), expected);
     assert_eq!(encode(&Response::<()>::Layout { mine: 5 }).unwrap(), [1, 1, 5]);
 }

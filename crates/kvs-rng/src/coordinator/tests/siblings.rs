@@ -93,3 +93,45 @@ async fn expired_values_are_absent() {
     assert_eq!(cluster.rings[1].get(&key).await.unwrap(), None);
     assert!(cluster.rings[1].scan(b"p", &all).await.unwrap().is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_prepared_write_loses_against_later_ones() {
+    let (key, options) = (Key::from("a"), options());
+    for (late, newer) in [(Some("late"), Some("new")), (None, Some("new")), (Some("late"), None)] {
+        for (has_token, misses_newer) in [(false, false), (false, true), (true, false)] {
+            let cluster = Cluster::new(3, "3,2,2").await;
+            put(&cluster.rings[0], "a", "old").await.unwrap();
+            let token = cluster.rings[2].get_siblings(&key, &options).await.unwrap().token;
+            let prepared = cluster.rings[2].prepare_write(&key, &options).await.unwrap();
+            cluster.clock.advance(Duration::from_secs(1));
+            if misses_newer {
+                cluster.isolate(2, Link::Cut);
+            }
+            let next = cluster.rings[0].prepare_write(&key, &options).await.unwrap();
+            next.write(newer.map(Into::into), None, &options).await.unwrap();
+            cluster.heal();
+
+            let token = has_token.then_some(&token);
+            prepared.write(late.map(Into::into), token, &options).await.unwrap();
+            for ring in &cluster.rings {
+                assert_eq!(get(ring, "a").await.as_deref(), newer, "{has_token}, {misses_newer}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_prepared_writes_leave_no_siblings() {
+    let cluster = Cluster::new(3, "3,2,2").await;
+    let (key, options) = (Key::from("a"), options());
+    let mut prepared = Vec::new();
+    for value in 0..4 {
+        prepared.push((value, cluster.rings[0].prepare_write(&key, &options).await.unwrap()));
+    }
+    prepared.swap(0, 2);
+    for (value, write) in prepared {
+        write.write(Some(vec![value]), None, &options).await.unwrap();
+        assert_eq!(cluster.settled(&key).await.siblings().len(), 1);
+    }
+    assert_eq!(cluster.rings[1].get(&key).await.unwrap(), Some(vec![3]));
+}

@@ -143,6 +143,7 @@ impl Pair {
             expires_at_ms: value.map(u64::from).filter(|at| *at > 99),
             seen: read.filter(|_| !reads.is_empty()).map(|read| read.get(reads).clone()),
             timestamp: None,
+            is_last_write_wins: false,
         };
         let writes: Vec<_> = writes.into_iter().map(write).collect();
         let minted = self.replicas[at].mint(bucket, partition, writes.clone()).await.unwrap();
