@@ -542,7 +542,7 @@ pub(crate) fn args(words: &[impl AsRef<str>]) -> Vec<&str> {
 }
 
 /// Appends the TTL option, if there is a TTL.
-fn add_expiry(command: &mut Cmd, lasting: Option<Duration>) -> &mut Cmd {
+pub(crate) fn add_expiry(command: &mut Cmd, lasting: Option<Duration>) -> &mut Cmd {
     match lasting {
         // Servers reject a TTL of 0, so send a time in the past.
         Some(Duration::ZERO) => command.arg("PXAT").arg(1),
@@ -552,7 +552,7 @@ fn add_expiry(command: &mut Cmd, lasting: Option<Duration>) -> &mut Cmd {
 }
 
 /// Appends the arguments that address one row.
-fn row<'a>(command: &'a mut Cmd, key: &Key, value: Option<&[u8]>) -> &'a Cmd {
+pub(crate) fn row<'a>(command: &'a mut Cmd, key: &Key, value: Option<&[u8]>) -> &'a Cmd {
     command.arg(key.partition());
     if let Some(value) = value {
         command.arg(value);

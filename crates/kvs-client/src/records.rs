@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs_core::{Batch, CallOptions, Dba, Key, Page, Result, Scan, limits};
+use kvs_core::{Batch, CallOptions, CausalToken, Dba, Key, Page, Result, Scan, limits};
+use redis::cmd;
 
+use crate::connection::{add_expiry, row};
 use crate::servers::{AttemptError, RetryPolicy};
 use crate::{Connection, Servers};
 
@@ -17,6 +19,55 @@ impl RemoteRecords {
     /// Creates a client for the records of the cluster that `servers` belong to.
     pub fn new(servers: Arc<Servers>) -> Self {
         Self(servers)
+    }
+
+    /// Returns all concurrent values of a record, and a token for replacing them.
+    ///
+    /// ```no_run
+    /// # async fn example(records: kvs_client::RemoteRecords) -> kvs_core::Result<()> {
+    /// let (key, options) = (kvs_core::Key::from("cart/ada"), Default::default());
+    /// let (values, token) = records.get_siblings(&key).await?;
+    /// records.write_with_token(&key, Some(&values.concat()), &token, &options).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails like any read of a record.
+    pub async fn get_siblings(&self, key: &Key) -> Result<(Vec<Vec<u8>>, CausalToken)> {
+        key.check()?;
+        let mut request = cmd("RING.SIBLINGS");
+        row(&mut request, key, None);
+        let request = &*request.arg("RAW");
+        let attempt = |server: Connection| async move {
+            server.query::<(String, Vec<Vec<u8>>)>(request, false).await.map_err(AttemptError::from)
+        };
+        let options = CallOptions::default();
+        let (token, values) = self.0.retry(&options, RetryPolicy::ReadOnly, attempt).await?;
+        Ok((values, token.parse()?))
+    }
+
+    /// Replaces the values that were read with `token` by `value`, or deletes them if there is none.
+    /// [`get_siblings`](Self::get_siblings) has an example.
+    ///
+    /// # Errors
+    /// Fails like any write of a record. Also refuses a token from another record.
+    pub async fn write_with_token(
+        &self,
+        key: &Key,
+        value: Option<&[u8]>,
+        token: &CausalToken,
+        options: &CallOptions,
+    ) -> Result<()> {
+        key.check()?;
+        limits::check_value(value.unwrap_or_default())?;
+        let mut request = cmd(if value.is_some() { "RING.PUT" } else { "RING.DELETE" });
+        row(&mut request, key, value);
+        add_expiry(&mut request, value.and(options.lasting));
+        let request = &*request.arg("TOKEN").arg(token.to_string());
+        let attempt = |server: Connection| async move {
+            server.write(request).await.map_err(AttemptError::from)
+        };
+        self.0.retry(options, RetryPolicy::NotIdempotent, attempt).await
     }
 }
 

@@ -59,6 +59,7 @@ pub mod testing;
 
 mod batch;
 mod binary;
+mod causal_token;
 mod command_id;
 mod data_dir;
 mod database;
@@ -83,6 +84,7 @@ mod simulated;
 
 #[doc(inline)]
 pub use batch::{Batch, Op};
+pub use causal_token::{CausalToken, Siblings};
 pub use codec::{Schema, Value, Versioned};
 pub use database::Database;
 pub use dba::{BoxStream, Compact, Dba, Iterate, Ready, Snapshot, StoredRow, delete_all};

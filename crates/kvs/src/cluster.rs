@@ -96,11 +96,10 @@ use std::sync::Arc;
 
 use kvs_consistency::internal::CrossBucket;
 use kvs_consistency::{EntityHandler, Executor, NodeEntities, REGION};
-use kvs_core::codec::shaped;
 use kvs_core::env::Env;
 use kvs_core::memory::Pool;
 use kvs_core::store::Folder;
-use kvs_core::{CallOptions, DbaError, EntityStore, Key, Store, Value};
+use kvs_core::{DbaError, EntityStore, Store};
 use kvs_macros::boxed;
 use kvs_rng::log::FORWARDED_CALLS_MAX;
 use kvs_sharding::{Config, Sharding};
@@ -110,6 +109,7 @@ use crate::error::{Error, Result};
 use crate::kvs::Kvs;
 use crate::options::{Backend, Options};
 
+pub use kvs_core::Siblings;
 pub use kvs_core::engine::EngineStats;
 pub use kvs_core::store::DiskRoom;
 pub use kvs_sharding as sharding;
@@ -157,16 +157,6 @@ impl ClusterConfig {
     }
 }
 
-/// The concurrent values of a record; see [`Kvs::get_siblings`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Siblings<T> {
-    /// The values, in the same order on every node. Empty if the record doesn't exist, and more than one after
-    /// concurrent writes.
-    pub values: Vec<T>,
-    /// The causal context of this read. Pass it to the write that replaces these values.
-    pub token: CausalToken,
-}
-
 impl Kvs {
     /// Starts a cluster node, and returns once it is a member. That is immediate unless the node joins a cluster for
     /// the first time.
@@ -201,50 +191,6 @@ impl Kvs {
         let kvs = Self::from_node(node, sharding, entities, copies, env);
         crate::internal::key_events::publisher::serve_peers(kvs.key_events(), &*owners);
         kvs
-    }
-
-    /// Returns all concurrent values of the record `key`, and a token for replacing them. Works only on a cluster node,
-    /// because an embedded store has one value per record.
-    ///
-    /// # Errors
-    /// Same as [`get`](Self::get).
-    pub async fn get_siblings<T: Value>(&self, key: impl Into<Key>) -> Result<Siblings<T>> {
-        let ring = self.ring("reading siblings")?;
-        let read = ring.get_siblings(&key.into(), &CallOptions::default()).await?;
-        let values =
-            read.values.iter().map(|value| shaped::decode(value)).collect::<Result<_, _>>()?;
-        Ok(Siblings { values, token: read.token })
-    }
-
-    /// Sets the record `key`, superseding the values that were read with `token`. Values written since then remain as
-    /// siblings.
-    ///
-    /// # Errors
-    /// Same as [`put`](Self::put). Also refuses a token from another record.
-    pub async fn put_with_token<T: Value>(
-        &self,
-        key: impl Into<Key>,
-        value: &T,
-        token: &CausalToken,
-    ) -> Result<()> {
-        let (ring, value) = (self.ring("writing with a token")?, shaped::encode(value)?);
-        Ok(ring.put_with_token(&key.into(), value, token, &CallOptions::default()).await?)
-    }
-
-    /// Deletes the values of the record `key` that were read with `token`. Values written since then remain.
-    ///
-    /// # Errors
-    /// Same as [`delete`](Self::delete). Also refuses a token from another record.
-    pub async fn delete_with_token(&self, key: impl Into<Key>, token: &CausalToken) -> Result<()> {
-        let ring = self.ring("deleting with a token")?;
-        Ok(ring.delete_with_token(&key.into(), token, &CallOptions::default()).await?)
-    }
-
-    fn ring(&self, operation: &'static str) -> Result<&Ring> {
-        self.check_records()?;
-        let node =
-            self.node().ok_or(DbaError::Unsupported { operation, on: "on an embedded store" })?;
-        Ok(node.ring())
     }
 }
 

@@ -130,6 +130,8 @@ mod remove;
 pub mod search;
 #[cfg(feature = "cluster")]
 mod shipped_records;
+#[cfg(any(feature = "cluster", feature = "client"))]
+mod siblings;
 mod sync_once;
 pub mod timeline;
 mod transact;
@@ -161,9 +163,9 @@ pub use kvs_core::limits;
 pub use kvs_core::memory;
 pub use kvs_core::store::{GuardedFile, ReserveGuard};
 pub use kvs_core::{
-    Batch, BoxStream, CallOptions, CommandId, Consistency, Database, Dba, DbaError, Durability,
-    IdempotencyKey, Key, Order, Outcome, RecordPage, RecordPlace, RecordRow, Scan, Schema, Session,
-    Value, Versioned,
+    Batch, BoxStream, CallOptions, CausalToken, CommandId, Consistency, Database, Dba, DbaError,
+    Durability, IdempotencyKey, Key, Order, Outcome, RecordPage, RecordPlace, RecordRow, Scan,
+    Schema, Session, Siblings, Value, Versioned,
 };
 pub use kvs_feed::{
     AddOptions, Added, ChangePage, ENTRY_KEY_BYTES_MAX, Eid, Entry, EntryRef, EntryStamp,

@@ -322,6 +322,7 @@ pub(super) const CORE: &[Layer] = &[
     module("env", "injectable clock, randomness, tasks and network", &[]),
     module("codec", "value encodings, schema versions and shapes", &["binary", "limits", "error"]),
     module("session", "session tokens", &["binary", "limits", "error", "codec"]),
+    module("causal_token", "the siblings of a plain record, and their token", &["error"]),
     module("command_id", "the ids that make retries safe", &["error", "env"]),
     module("idempotency_key", "the same, chosen by the caller", &["limits", "error", "codec"]),
     module("shards", "state split by name or number, with one mutex per shard", &[]),

@@ -83,8 +83,14 @@ async fn get_siblings(
     Path(key): Path<String>,
     mut parameters: Parameters,
 ) -> ApiResult<Json<RecordSiblings>> {
-    let (is_typed, options) = (parameters.flag("typed")?, CallOptions::default());
-    let read = siblings::ring(&kvs)?.get_siblings(&Key::from(&*key), &options).await?;
+    let (is_typed, row) = (parameters.flag("typed")?, Key::from(&*key));
+    let (values, causal_token) = match kvs.node() {
+        Some(node) => {
+            let read = node.ring().get_siblings(&row, &CallOptions::default()).await?;
+            (read.values, read.token.to_string())
+        }
+        None => (Vec::from_iter(kvs.records().get(&row).await?), String::new()),
+    };
     let sibling = |bytes: Vec<u8>| -> ApiResult<RecordSibling> {
         if !is_typed {
             return Ok(RecordSibling::of(bytes)?);
@@ -93,8 +99,8 @@ async fn get_siblings(
         Ok(RecordSibling { encoding: "typed", value })
     };
     Ok(Json(RecordSiblings {
-        causal_token: siblings::token_text(&read.token),
-        siblings: read.values.into_iter().map(sibling).collect::<ApiResult<_>>()?,
+        causal_token,
+        siblings: values.into_iter().map(sibling).collect::<ApiResult<_>>()?,
     }))
 }
 

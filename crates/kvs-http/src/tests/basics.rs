@@ -96,3 +96,12 @@ async fn stopping_closes_the_port() {
     listening.stop().await;
     assert!(TcpStream::connect(address).await.is_err());
 }
+
+#[tokio::test]
+async fn a_record_of_an_embedded_store_has_one_sibling_and_no_token() {
+    let at = serve(app(&Kvs::memory()), None);
+    expect(&at, ("put", "/v1/records/a", "Idempotency-Key: a\r\n", "one"), 204, "").await;
+    let siblings = json!([{ "encoding": "text", "value": "one" }]);
+    let found = ask_json(&at, "get", "/v1/records/a/siblings", "").await;
+    assert_eq!(found, (200, json!({ "causal_token": "", "siblings": siblings })));
+}

@@ -5,7 +5,7 @@ use kvs_macros::boxed;
 
 use super::Ring;
 use crate::replica::Write;
-use crate::version::{CausalToken, Sibling, Timestamp, Versions};
+use crate::version::{CausalToken, Sibling, Timestamp, VersionVector, Versions};
 
 /// The causal context and the timestamp for one write. However late it is sent, the writes that began after it was prepared win.
 ///
@@ -55,7 +55,7 @@ impl PreparedWrite<'_> {
     ) -> Result<()> {
         let Self { ring, key, versions, timestamp } = self;
         let seen = match token {
-            Some(token) => token.seen(key)?,
+            Some(token) => VersionVector::from_token(token, key)?,
             None => versions.into_parts().0,
         };
         let write = match value {

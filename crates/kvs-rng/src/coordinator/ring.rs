@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::{Coordinator, RingState};
 use crate::replica::Write;
-use crate::version::{CausalToken, Read, Resolver};
+use crate::version::{CausalToken, Read, Resolver, VersionVector};
 
 /// The ring as a [`Dba`]. A [`Resolver`] reduces each key's siblings to one value. Clones share state.
 ///
@@ -80,7 +80,7 @@ impl Ring {
         options: &CallOptions,
     ) -> Result<()> {
         key.check()?;
-        let write = Write { seen: Some(token.seen(key)?), ..write };
+        let write = Write { seen: Some(VersionVector::from_token(token, key)?), ..write };
         Ok(self.coordinator.write(key.partition(), vec![write], options).await?)
     }
 

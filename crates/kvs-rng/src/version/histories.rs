@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 
 use super::samples::{dot, versions};
-use super::{CausalToken, Dot, Sibling, Timestamp, VersionVector, Versions};
+use super::{Dot, Sibling, Timestamp, VersionVector, Versions};
 
 const REPLICAS: u8 = 3;
 /// The number of keys, which share their counters.
@@ -126,8 +126,9 @@ impl History {
             Some(read) => &state.live() & &read.seen,
         };
         let name = Key::from("key");
-        let seen =
-            read.map(|read| CausalToken::new(&name, read.versions.context()).seen(&name).unwrap());
+        let seen = read.map(|read| {
+            VersionVector::from_token(&read.versions.context().to_token(&name), &name).unwrap()
+        });
         state.versions.write(write, seen.as_ref()).unwrap();
         state.seen.insert(dot);
         state.replaced.extend(&replaced);

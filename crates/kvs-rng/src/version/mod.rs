@@ -62,7 +62,7 @@
 //! // ... or read all of them and write a replacement.
 //! let read = at_b.into_read(&key, now_ms);
 //! assert_eq!(read.values.len(), 2);
-//! let seen = read.token.seen(&key)?;
+//! let seen = kvs_rng::version::VersionVector::from_token(&read.token, &key)?;
 //! at_a.write(Sibling::new(Dot::new(a, 3), stamps.now(), "eggs, salt"), Some(&seen))?;
 //! assert_eq!(at_a.siblings().len(), 1);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
@@ -98,10 +98,10 @@ mod versions;
 pub use clock::{AHEAD_MAX, ClockAhead, HybridClock};
 pub use dot::Dot;
 pub use format::SIBLINGS_READ_MAX;
+pub use kvs_core::CausalToken;
 pub use read::Read;
 pub use resolver::{LastWriteWins, Merge, Resolved, Resolver};
 pub use sibling::Sibling;
 pub use timestamp::Timestamp;
-pub use token::CausalToken;
 pub use vector::{NODES_MAX, VectorError, VersionVector};
 pub use versions::{MINTERS_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, Versions, WriteError};

@@ -1,8 +1,7 @@
 //! Reads that return all siblings.
 
-use kvs_core::Key;
+use kvs_core::{CausalToken, Key};
 
-use super::token::CausalToken;
 use super::versions::Versions;
 
 /// All values of a key and a token to supersede them, for clients that reconcile concurrent writes themselves.
@@ -22,7 +21,7 @@ impl Versions {
         let live = siblings.into_iter().filter(|sibling| sibling.live_value(now_ms).is_some());
         Read {
             values: live.filter_map(|sibling| sibling.value).collect(),
-            token: CausalToken::new(key, &context),
+            token: context.to_token(key),
         }
     }
 }
@@ -47,7 +46,7 @@ mod tests {
         assert_eq!(read.values, [b"milk", b"eggs"]);
 
         versions.write(value(dot(5, 1), "late"), Some(&nothing)).unwrap();
-        let seen = read.token.seen(&key).unwrap();
+        let seen = VersionVector::from_token(&read.token, &key).unwrap();
         versions.write(value(dot(6, 1), "milk, eggs"), Some(&seen)).unwrap();
         assert_eq!(versions.into_read(&key, 10).values, [&b"late"[..], b"milk, eggs"]);
     }
@@ -56,6 +55,9 @@ mod tests {
     fn an_absent_key_has_a_token() {
         let key = Key::from("cart");
         let read = Versions::default().into_read(&key, 0);
-        assert!(read.values.is_empty() && read.token.seen(&key).unwrap().is_empty());
+        assert!(
+            read.values.is_empty()
+                && VersionVector::from_token(&read.token, &key).unwrap().is_empty()
+        );
     }
 }

@@ -18,6 +18,25 @@ async fn remote_records_pass_the_store_contract() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_write_with_a_token_loses_no_concurrent_write() {
+    let (store, node) = Node::with_client();
+    let kvs = Kvs::connect([&node.resp], None).await.unwrap();
+    let values = async || kvs.get_siblings::<String>("cart").await.unwrap().values;
+    let nothing = kvs.get_siblings::<String>("cart").await.unwrap().token;
+    kvs.put_with_token("cart", &"milk".to_owned(), &nothing).await.unwrap();
+    store.kvs(&format!("put cart eggs --for 1h --causal-token {nothing}")).done();
+    assert_eq!(values().await, ["milk", "eggs"]);
+    let refused = kvs.delete_with_token("other", &nothing).await.unwrap_err();
+    assert_eq!(refused.outcome(), kvs::Outcome::NotApplied);
+
+    let both = kvs.get_siblings::<String>("cart").await.unwrap().token;
+    store.kvs("get cart --siblings").prints(&format!("{both}\nmilk\neggs\n"));
+    kvs.put_with_token("cart", &"salt".to_owned(), &nothing).await.unwrap();
+    store.kvs(&format!("delete cart --causal-token {both}")).done();
+    assert_eq!(values().await, ["salt"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn typed_handles_work_remotely() {
     let store = Store::new();
     let password = store.write("password", "pass word\n");

@@ -37,6 +37,8 @@ pub use kvs_core::internal::{
 };
 pub use kvs_feed::FeedCommand;
 pub use kvs_feed::timeline::{TimelineCommand, redact_marker};
+#[cfg(feature = "cluster")]
+pub use kvs_rng::version::VersionVector;
 pub use kvs_sort::board::{BoardCommand, Query};
 pub use kvs_sort::internal::{LeagueChange, LeagueHistory, Placement, Restored};
 pub use kvs_sort::table::TableCommand;

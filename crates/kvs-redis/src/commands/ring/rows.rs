@@ -52,7 +52,7 @@ async fn get_siblings(call: &mut Call, request: Request) -> CommandResult {
     let read =
         siblings::ring(&call.server.kvs)?.get_siblings(&key, &CallOptions::default()).await?;
     call.reply.array(2);
-    call.reply.bulk(siblings::token_text(&read.token));
+    call.reply.bulk(read.token.to_string());
     call.reply.array(read.values.len());
     for value in read.values {
         call.reply.bulk(shown(value, is_raw)?);

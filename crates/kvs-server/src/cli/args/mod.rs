@@ -37,7 +37,7 @@ pub(crate) mod user;
 
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
-use kvs::Database;
+use kvs::{CausalToken, Database};
 use kvs_frontend::parse::period::Period;
 use kvs_terminal::store::StoreArgs;
 
@@ -113,6 +113,9 @@ pub(crate) enum Command {
         /// Print the stored bytes unchanged, without a trailing newline
         #[arg(long)]
         raw: bool,
+        /// Print a causal token, and then each concurrent value on a line; needs a server
+        #[arg(long)]
+        siblings: bool,
     },
     /// Set the value of a record
     ///
@@ -130,11 +133,17 @@ pub(crate) enum Command {
         /// Expire the record after this TTL, e.g. 30s, 12h or 7d
         #[arg(long = "for", value_name = "TIME")]
         ttl: Option<Period>,
+        /// Replace only the values that `get --siblings` printed with this token
+        #[arg(long, value_name = "TOKEN")]
+        causal_token: Option<CausalToken>,
     },
     /// Delete a record
     Delete {
         /// Key of up to 1,024 bytes
         key: String,
+        /// Delete only the values that `get --siblings` printed with this token
+        #[arg(long, value_name = "TOKEN")]
+        causal_token: Option<CausalToken>,
     },
     /// List the names and types of all entities, such as feeds, tables and Redis keys
     ///

@@ -64,11 +64,14 @@ pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
     target.check(&cli.command, &cli.command_name)?;
     let connect = &target.connect;
     match cli.command {
-        Command::Get { key, raw } => record::get(key, raw, &target, out).await,
-        Command::Put { key, value, raw, ttl } => {
-            record::put(key, value, raw, ttl, &target, out).await
+        Command::Get { key, raw, siblings: false } => record::get(key, raw, &target, out).await,
+        Command::Get { key, raw, siblings: true } => record::siblings(key, raw, &target, out).await,
+        Command::Put { key, value, raw, ttl, causal_token } => {
+            record::put(key, value, raw, ttl, causal_token, &target, out).await
         }
-        Command::Delete { key } => record::delete(key, &target, out).await,
+        Command::Delete { key, causal_token } => {
+            record::delete(key, causal_token, &target, out).await
+        }
         Command::Ls { prefix } => list::run(&prefix, &target, out).await,
         Command::Feed(command) => feed::run(command, &target, out).await,
         Command::Timeline(command) => timeline::run(command, &target, out).await,

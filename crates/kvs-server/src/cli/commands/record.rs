@@ -4,7 +4,7 @@
 //! embedded store and a server, so that applications can read it. With `--raw` the bytes are stored unchanged, as by
 //! `RING.PUT`. `get` never guesses which of the two forms a record has. It prints another Rust type as JSON.
 
-use kvs::{CallOptions, Key, Value, shaped};
+use kvs::{CallOptions, CausalToken, Key, Value, shaped};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::period::Period;
 use kvs_frontend::types::{limits, record};
@@ -24,11 +24,27 @@ pub(crate) async fn get(key: String, raw: bool, target: &Target, out: &mut Outpu
     out.line(&value, &json!({ "value": value }))
 }
 
+pub(crate) async fn siblings(key: String, raw: bool, target: &Target, out: &mut Output) -> Result {
+    let read = target.open().await?.get_raw_siblings(&Key::from(key.as_str())).await?;
+    let (token, mut values) = (read.token.to_string(), Vec::new());
+    if raw && !out.is_json() {
+        out.plain(&token)?;
+        return read.values.iter().try_for_each(|it| out.bytes(&[it.as_slice(), b"\n"].concat()));
+    }
+    for bytes in read.values {
+        values.push(if raw { decode_raw(bytes, &key)? } else { decode_typed(&bytes, &key)? });
+    }
+    let json = json!({ "causal_token": token, "values": values });
+    values.insert(0, token);
+    out.line(values.join("\n"), &json)
+}
+
 pub(crate) async fn put(
     key: String,
     value: String,
     raw: bool,
     ttl: Option<Period>,
+    token: Option<CausalToken>,
     target: &Target,
     out: &mut Output,
 ) -> Result {
@@ -37,17 +53,31 @@ pub(crate) async fn put(
     let bytes = if raw { value.into_bytes() } else { shaped::encode(&value)? };
     let mut options = CallOptions::default();
     options.lasting = ttl.map(|Period(time)| time);
-    let records = target.open_or_create().await?.records();
-    records.put_with(&Key::from(key.as_str()), bytes, &options).await.map_err(for_string)?;
+    let row = Key::from(key.as_str());
+    match token {
+        Some(token) => {
+            target.open().await?.write_with_token(&row, Some(bytes), &token, &options).await?;
+        }
+        None => {
+            let records = target.open_or_create().await?.records();
+            records.put_with(&row, bytes, &options).await.map_err(for_string)?;
+        }
+    }
     out.quiet(&json!({ "key": key }))
 }
 
-pub(crate) async fn delete(key: String, target: &Target, out: &mut Output) -> Result {
-    let (records, row) = (target.open().await?.records(), Key::from(key.as_str()));
-    if records.get(&row).await?.is_none() {
-        return Err(no_record(&key));
+pub(crate) async fn delete(
+    key: String,
+    token: Option<CausalToken>,
+    target: &Target,
+    out: &mut Output,
+) -> Result {
+    let (kvs, row) = (target.open().await?, Key::from(key.as_str()));
+    match token {
+        Some(token) => kvs.write_with_token(&row, None, &token, &CallOptions::default()).await?,
+        None if kvs.records().get(&row).await?.is_none() => return Err(no_record(&key)),
+        None => kvs.records().delete(&row).await?,
     }
-    records.delete(&row).await?;
     out.quiet(&json!({ "deleted": key }))
 }
 
