@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use futures_util::future::join_all;
 use kvs_core::{CallOptions, Result};
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
@@ -105,7 +106,7 @@ impl Driver {
         version: u64,
         buckets: &[Bucket],
     ) -> Result<Vec<LogEnd>> {
-        let (layout, mut ends) = (self.layout_shipping(chain)?, Vec::new());
+        let (layout, mut logs, mut writes) = (self.layout_shipping(chain)?, Vec::new(), Vec::new());
         for &bucket in buckets.iter().filter(|it| it.0 < layout.hashing().buckets()) {
             if layout.is_holder(bucket, self.id) && layout.moved(bucket) <= Some(version) {
                 consume_budget().await;
@@ -115,9 +116,28 @@ impl Driver {
                 };
                 let mut state = log.lock();
                 self.update_hold(&log, &mut state);
+                if state.core.is_alone() && state.retained.shipped == Some(0) && state.last > 0 {
+                    writes.push(self.written(bucket));
+                }
+                drop(state);
+                logs.push(log);
+            }
+        }
+        // A chain starts at these ends. Until the writes that bypassed a log and their head are on disk, a base or a restart would
+        // find an earlier end, and the chain would need entries that were never stored.
+        if !writes.is_empty()
+            && (timeout(CALL_TIMEOUT, join_all(writes)).await.is_err()
+                || self.participation.is_closed())
+        {
+            return Err(error::unavailable("its disk is too slow, or has failed"));
+        }
+        let mut ends = Vec::with_capacity(logs.len());
+        for log in logs {
+            let state = log.lock();
+            if !log.is_dead() {
                 let stored = state.core.log();
                 let tail = Tail { position: stored.tail(), is_in_doubt: stored.doubt.is_some() };
-                ends.push(LogEnd { bucket, tail, commit: stored.committed() });
+                ends.push(LogEnd { bucket: log.id, tail, commit: stored.committed() });
             }
         }
         Ok(ends)

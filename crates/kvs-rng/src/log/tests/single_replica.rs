@@ -4,6 +4,7 @@ use futures_util::future::{FutureExt, join_all};
 use kvs_core::{Order, Scan};
 
 use super::*;
+use crate::layout::Shipping;
 use crate::log::disk::format;
 
 /// Returns the number of stored entries in a counter's bucket on node 0.
@@ -20,6 +21,32 @@ async fn writes_bypass_the_log() {
         assert_eq!(checkpoint::stored(&cluster, "a").await, before + 1);
         assert_eq!(entries(&cluster, "a").await, 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chain_starts_where_the_log_on_a_slow_disk_ends() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    for before in 0..3 {
+        assert_eq!(cluster.add(0, "a").await, before);
+    }
+    let (logs, bucket) = (cluster.logs(0).unwrap(), cluster.layout.bucket_of(b"a"));
+    let pause = cluster.stores[0].pause_writes().await;
+    let on = Shipping { chain: 1, is_on: true, ..Shipping::default() };
+    let layout = cluster.layout.with_shipping(cluster.layout.shipping(), &on).unwrap();
+    *cluster.world.layout.lock() = Some(Arc::new(layout));
+    logs.driver.layout_changed();
+
+    let start = async {
+        let mut round = logs.begin_round(1, None, 0).await.unwrap();
+        round.next_runs().await.unwrap();
+        let head = format::head(&cluster.stores[0].raw(), bucket).await.unwrap().unwrap();
+        assert_eq!(round.offsets.get(bucket).seq, head.floor.seq);
+    };
+    let resume = async {
+        sleep(Duration::from_millis(100)).await;
+        drop(pause);
+    };
+    tokio::join!(start, resume);
 }
 
 #[tokio::test(start_paused = true)]
