@@ -42,11 +42,11 @@ impl Draft {
     /// # Errors
     /// Any I/O error, or [`ErrorKind::ResourceBusy`] if another draft for this target is being written.
     pub fn create(target: &Path) -> io::Result<(Self, File)> {
-        Self::create_with(target, |_| File::options(), u32::MAX)
+        Self::create_with(target, |_| File::options(), u32::MAX, true)
     }
 
     /// Like [`create`](Self::create), for a [private] file. One that replaces a file keeps only the permissions of its
-    /// owner and its group.
+    /// owner and its group. It never overwrites a regular file in place, so it needs a writable directory.
     ///
     /// ```
     /// use std::os::unix::fs::PermissionsExt;
@@ -62,7 +62,7 @@ impl Draft {
     /// # Errors
     /// Those of [`create`](Self::create).
     pub fn create_private(target: &Path) -> io::Result<(Self, File)> {
-        let (draft, file) = Self::create_with(target, private::options, !private::OTHERS)?;
+        let (draft, file) = Self::create_with(target, private::options, !private::OTHERS, false)?;
         if file.metadata()?.is_file() {
             // The file may have existed. Some file systems have no permissions, and a backup must work there too.
             let _ = private::restrict(&file);
@@ -70,11 +70,13 @@ impl Draft {
         Ok((draft, file))
     }
 
-    /// `inherited` selects the permissions that the draft takes from an existing target.
+    /// `inherited` selects the permissions that the draft takes from an existing target. With `may_overwrite`, a target in a
+    /// read-only directory is written directly.
     fn create_with(
         target: &Path,
         options: fn(&Path) -> OpenOptions,
         inherited: u32,
+        may_overwrite: bool,
     ) -> io::Result<(Self, File)> {
         let target = fs::canonicalize(target).unwrap_or_else(|_new| target.to_owned());
         let before = fs::metadata(&target).ok();
@@ -91,6 +93,11 @@ impl Draft {
         let file = match open_exclusive(&path, &options) {
             // The user may be allowed to write the file but not its directory.
             Err(error) if before.is_some() && error.kind() == ErrorKind::PermissionDenied => {
+                if !may_overwrite {
+                    let problem =
+                        format!("cannot create {} to replace it: {error}", path.display());
+                    return Err(io::Error::new(error.kind(), problem));
+                }
                 let file = open(&target)?;
                 return Ok((Self { target, path: None }, file));
             }
@@ -101,6 +108,35 @@ impl Draft {
             file.set_permissions(Permissions::from_mode(before.mode() & inherited))?;
         }
         Ok((draft, file))
+    }
+
+    /// Syncs the file, and returns the path at which it can be read back, or `None` if the target is written directly.
+    /// On Linux, those reads come from the disk instead of the page cache.
+    ///
+    /// ```
+    /// use std::io::Write;
+    /// use kvs_core::file::Draft;
+    ///
+    /// # let dir = tempfile::tempdir()?;
+    /// let (draft, mut file) = Draft::create(&dir.path().join("greeting"))?;
+    /// file.write_all(b"hello")?;
+    /// if let Some(path) = draft.sync(&file)? {
+    ///     assert_eq!(std::fs::read(path)?, b"hello");
+    /// }
+    /// draft.keep(&file)?;
+    /// # Ok::<(), std::io::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn sync(&self, file: &File) -> io::Result<Option<PathBuf>> {
+        if self.path.is_some() {
+            file.sync_all()?;
+            // This is only advice, which some file systems refuse.
+            #[cfg(target_os = "linux")]
+            let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+        }
+        Ok(self.path.clone())
     }
 
     /// Syncs the file and renames it to the target.

@@ -7,6 +7,7 @@ use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::time::Duration;
 
 use kvs::archive::ArchiveError;
 use kvs::archive::shipping::{SavedBase, Shipper, ShippingError};
@@ -16,10 +17,14 @@ use kvs_frontend::message::one_line;
 use kvs_frontend::status::backups::{Claim, GoodBackup};
 use kvs_transfer::location::name::{BackupName, ENCRYPTED_SUFFIX};
 use kvs_transfer::location::{Payload, local, until};
+use tokio::time::timeout;
 
 use super::command;
 use super::runner::Runner;
 use super::schedule::Destination;
+
+/// How long a failed attempt tries to delete its archive.
+const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A backup that this node has claimed.
 pub(super) struct Attempt {
@@ -79,15 +84,10 @@ impl Runner {
         });
         let Saved { rows, omission, base } =
             until(stop.as_mut(), self.save(&staged.0, *is_scheduled)).await?;
-        until(stop.as_mut(), local::verify(staged.0.clone())).await?;
         let archive = until(stop.as_mut(), Payload::open(&staged.0, keys)).await?;
         let size = archive.size;
         let location = self.store(archive, &name, stop.as_mut()).await?;
-        // Reading it back may need the same disk space.
         drop(staged);
-        if let Some((dir, _)) = self.schedule.directory() {
-            until(stop.as_mut(), Box::pin(self.check_stored(&dir, &name))).await?;
-        }
         let base_error = match self.shipper().zip(base) {
             Some((shipper, Ok(base))) => {
                 until(stop, self.publish(shipper, base, name, *is_scheduled)).await?
@@ -174,10 +174,16 @@ impl Runner {
         stop: impl Future<Output = ()>,
     ) -> io::Result<String> {
         match &self.schedule.to {
-            Destination::Directory { location, .. } => {
-                let location = location.join(name);
+            Destination::Directory { location: dir, .. } => {
+                let location = dir.join(name);
                 let reserve = self.kvs.reserve_guard().await.map_err(io::Error::other)?;
                 let stored = location.send(archive, &self.schedule.s3, reserve, stop).await;
+                let is_stopped = matches!(&stored, Err(Failure::Input { source, .. }) if source.kind() == ErrorKind::Interrupted);
+                if stored.is_err() && !is_stopped {
+                    // An object that can't be read back would otherwise stay, and each retry would add another.
+                    let deleted = dir.delete(vec![name.to_owned()], &self.schedule.s3);
+                    let _ = timeout(DELETE_TIMEOUT, deleted).await;
+                }
                 stored.map_err(|failure| match &failure {
                     Failure::Input { source, .. } => {
                         io::Error::new(full_or_other(source), one_line(&failure))

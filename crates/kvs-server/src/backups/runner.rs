@@ -439,9 +439,5 @@ mod tests {
         assert!(failure.error.contains(good.archive()) && failure.error.contains("is damaged"));
         assert!(status.next_ms.unwrap() <= runner.backups.now_ms() + 5_000, "a backup is due");
         assert!(runner.own_archive().is_none(), "the damage is reported once");
-
-        // A new archive in this state wouldn't count, and wouldn't stay.
-        runner.check_stored(&to, good.archive()).await.unwrap_err();
-        assert!(!std::fs::exists(&good.location).unwrap());
     }
 }

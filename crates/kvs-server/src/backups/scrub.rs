@@ -15,15 +15,6 @@ use super::continuous::node_options;
 use super::runner::{Runner, TARGET};
 
 impl Runner {
-    /// Fails unless the new archive `name` has arrived intact in `dir`. A damaged one is deleted, so that no restore picks it.
-    pub(super) async fn check_stored(&self, dir: &Location, name: &str) -> io::Result<()> {
-        let Some(damage) = self.find_damage(dir, name, Pace::Full).await? else { return Ok(()) };
-        let _ = dir.delete(vec![name.to_owned()], &self.schedule.s3).await;
-        Err(io::Error::other(format!(
-            "the archive was stored, but {damage}; check the destination"
-        )))
-    }
-
     /// Keeps checking the last good archive, and makes a backup due if it is lost. Never returns.
     pub(super) async fn scrub(&self) {
         loop {

@@ -14,6 +14,7 @@ use kvs::{GuardedFile, ReserveGuard};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
+use super::payload::{ALTERED, Checksummed};
 use super::{Entry, Payload};
 
 pub(super) const COPY_BUFFER_BYTES: usize = 256 << 10;
@@ -33,16 +34,6 @@ where
         thread?;
         result.await.map_err(io::Error::other)?
     }
-}
-
-/// Verifies a newly written archive in full.
-pub async fn verify(archive: PathBuf) -> io::Result<()> {
-    detached(move || {
-        // A runtime of its own keeps the work off the main runtime's blocking pool.
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(kvs::archive::check(archive)).map_err(io::Error::other)
-    })
-    .await
 }
 
 /// Waits until a file that is written through another handle has to stop growing, and returns the reason.
@@ -79,7 +70,8 @@ pub(super) async fn read_pipe(fifo: Option<PathBuf>, mut file: File) -> io::Resu
     .await
 }
 
-/// Copies `archive` to a file or a FIFO, or to stdout for `None`. Missing directories are created.
+/// Copies `archive` to a file or a FIFO, or to stdout for `None`. Missing directories are created. A file is
+/// read back before it replaces another.
 pub(super) async fn write(
     archive: Payload,
     target: Option<PathBuf>,
@@ -96,8 +88,15 @@ pub(super) async fn write(
                 let (draft, file) = Draft::create_private(&path)?;
                 let mut file = reserve.guard(file);
                 file.check_space(archive.size)?;
-                archive.copy_to(&mut file)?;
-                return draft.keep(&file.into_inner());
+                let sent = Checksummed::new(archive.reader).copy_to(&mut file)?;
+                let file = file.into_inner();
+                if let Some(written) = draft.sync(&file)? {
+                    let stored = Checksummed::new(Box::new(File::open(written)?));
+                    if stored.copy_to(&mut io::sink())? != sent {
+                        return Err(io::Error::other(ALTERED));
+                    }
+                }
+                return draft.keep(&file);
             }
         };
         archive.copy_to(&mut pipe)
@@ -132,4 +131,31 @@ pub(super) fn delete_files(dir: &Path, names: &[String]) -> io::Result<()> {
     // A file that can't be deleted doesn't spare the others.
     let results: Vec<_> = names.iter().map(delete).collect();
     results.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+
+    use super::*;
+
+    /// An empty stream that overwrites a file when it is read.
+    struct Damage(PathBuf);
+
+    impl Read for Damage {
+        fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+            fs::write(&self.0, "damaged, and longer").map(|()| 0)
+        }
+    }
+
+    #[tokio::test]
+    async fn a_copy_that_reads_back_damaged_replaces_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, reserve) = (dir.path().join("a.zip"), ReserveGuard::default());
+        write(b"good".to_vec().into(), Some(path.clone()), reserve).await.unwrap();
+        let reader = Box::new(b"new".as_slice().chain(Damage(dir.path().join("a.zip.partial"))));
+        let written = write(Payload { size: 3, reader }, Some(path.clone()), reserve).await;
+        assert_eq!(written.unwrap_err().to_string(), ALTERED);
+        assert_eq!(fs::read(path).unwrap(), b"good");
+    }
 }

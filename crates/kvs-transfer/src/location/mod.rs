@@ -245,7 +245,7 @@ impl Location {
     }
 
     /// Copies `archive` to this location, and gives up when `stop` completes. A file or an object appears only once it is
-    /// complete. A file leaves the disk space that `reserve` guards.
+    /// complete, and the call fails unless it reads back intact. A file leaves the disk space that `reserve` guards.
     pub async fn send(
         &self,
         archive: Payload,

@@ -176,7 +176,7 @@ impl Kvs {
     /// A cluster can't take snapshots on the backends `fs` and `leveldb`. It then
     /// refuses writes until the save is done. [`save_online`](Self::save_online) avoids that.
     ///
-    /// An existing file is replaced once the new one is complete and on disk. `progress` is called periodically.
+    /// An existing file is replaced once the new one is complete, on disk, and read back intact. `progress` is called periodically.
     pub async fn save(
         &self,
         path: impl AsRef<Path>,
@@ -243,16 +243,18 @@ impl Kvs {
             Mode::Embedded { store, .. } => {
                 let pages = store.save().map(|page| page.and_then(restore_marker::check_page));
                 let written = write_all(writer, Box::pin(pages), |rows| (None, rows), progress);
-                until_stopped(stop, path, written).await
+                until_stopped(stop.as_mut(), path, written).await
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => {
                 let store = self.database(kvs_core::Database::ZERO);
-                Box::pin(store.write_cluster(writer, path, is_online, progress, stop)).await
+                Box::pin(store.write_cluster(writer, path, is_online, progress, stop.as_mut()))
+                    .await
             }
         };
+        let archive = until_stopped(stop, path, written?.complete()).await?;
         // From here on, the file replaces the old one even if the caller stops waiting.
-        written?.finish().await
+        archive.keep().await
     }
 
     /// Writes all rows of a cluster, from a snapshot if it can take one.

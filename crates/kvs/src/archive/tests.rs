@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Write;
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use zip::ZipWriter;
 
-use super::write::{SEAL_LEN, file_options, seal};
+use super::write::{ArchiveWriter, SEAL_LEN, file_options, seal};
 use super::{check, manifest, part, read};
 use crate::{Condition, Expiry, ExpiryCondition, Kvs};
 
@@ -53,6 +54,23 @@ async fn checked(manifest: &Value, more: &[(&str, &[u8])]) -> Result<(), String>
     let files = [("rows/00000000", rows.as_slice()), (manifest::NAME, manifest.as_bytes())];
     let (_dir, path) = archive(&[&files, more].concat());
     check(&path).await.map_err(|error| error.to_string())
+}
+
+#[tokio::test]
+async fn an_archive_that_reads_back_damaged_replaces_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let (path, draft) = (dir.path().join("a.zip"), dir.path().join("a.zip.partial"));
+    std::fs::write(&path, "good").unwrap();
+    let mut writer = ArchiveWriter::create(&path, crate::ReserveGuard::default()).await.unwrap();
+    // The first bucket's part is in the file once the second one's has begun.
+    for bucket in 0..3 {
+        let rows = part::rows(&valid_part().0).unwrap();
+        (writer, _) = writer.add(Some(bucket), rows).await.unwrap();
+    }
+    File::options().write(true).open(&draft).unwrap().write_all_at(&[0xFF; 8], 43).unwrap();
+    let error = writer.finish().await.unwrap_err().to_string();
+    assert!(error.contains("when it was read back"), "{error}");
+    assert!(std::fs::read(&path).unwrap() == b"good" && !draft.exists());
 }
 
 #[tokio::test]

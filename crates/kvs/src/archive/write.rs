@@ -16,10 +16,11 @@ use zip::{CompressionMethod, ZipWriter};
 use super::counts::Counter;
 use super::manifest::{self, Group, Manifest, Part};
 use super::output::OutputFile;
+use super::read::ArchiveReader;
 use super::staged_rows::StagedRows;
 use super::unreadable::Unreadable;
 use super::{ArchiveError, part};
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 /// The length of the seal, which is a BLAKE3 checksum in hex.
 pub(super) const SEAL_LEN: usize = 64;
@@ -46,6 +47,28 @@ pub(super) struct ArchiveWriter {
     pub(super) is_base: bool,
     /// Whether the rows include the stored replies.
     pub(super) has_replies: bool,
+}
+
+/// A complete archive that was read back, and still has its temporary name.
+pub(super) struct CheckedArchive {
+    path: PathBuf,
+    draft: Draft,
+    file: File,
+    rows: u64,
+    unreadable: Option<String>,
+}
+
+impl CheckedArchive {
+    /// Renames the archive into place, and returns its number of rows.
+    #[boxed]
+    pub(super) async fn keep(self) -> Result<u64> {
+        let Self { path, draft, file, rows, unreadable } = self;
+        match (blocking(move || draft.keep(&file)).await, unreadable) {
+            (Ok(()), None) => Ok(rows),
+            (Ok(()), Some(keys)) => Err(ArchiveError::Incomplete { path, rows, keys }.into()),
+            (Err(source), _) => Err(ArchiveError::Io { path, source }.into()),
+        }
+    }
 }
 
 impl ArchiveWriter {
@@ -116,9 +139,15 @@ impl ArchiveWriter {
         added.await.map_err(|source| ArchiveError::Io { path, source }.into())
     }
 
-    /// Writes the remaining rows and the manifest, seals the archive, and renames it into place.
+    /// [Completes](Self::complete) the archive, and renames it into place.
     #[boxed]
-    pub(super) async fn finish(mut self: Box<Self>) -> Result<u64> {
+    pub(super) async fn finish(self: Box<Self>) -> Result<u64> {
+        self.complete().await?.keep().await
+    }
+
+    /// Writes the remaining rows and the manifest, seals the archive, and verifies it as a restore would.
+    #[boxed]
+    pub(super) async fn complete(mut self: Box<Self>) -> Result<CheckedArchive> {
         let (path, unreadable) = (self.path.clone(), self.unreadable.description());
         let finished = blocking(move || {
             self.close_part()?;
@@ -145,14 +174,25 @@ impl ArchiveWriter {
             this.zip.set_comment("0".repeat(SEAL_LEN))?;
             let mut file = this.zip.finish()?.into_file()?;
             seal(&mut file)?;
-            this.draft.keep(&file)?;
-            Ok(this.rows)
+            let written = this.draft.sync(&file)?;
+            io::Result::Ok((this.draft, file, this.rows, written))
         });
-        match (finished.await, unreadable) {
-            (Ok(rows), None) => Ok(rows),
-            (Ok(rows), Some(keys)) => Err(ArchiveError::Incomplete { path, rows, keys }.into()),
-            (Err(source), _) => Err(ArchiveError::Io { path, source }.into()),
+        let (draft, file, rows, written) = match finished.await {
+            Ok(finished) => finished,
+            Err(source) => return Err(ArchiveError::Io { path, source }.into()),
+        };
+        if let Some(written) = written {
+            match ArchiveReader::open(&written, ()).await {
+                Err(Error::Archive(ArchiveError::Refused { problem, .. })) => {
+                    let source = io::Error::other(format!(
+                        "the new archive was damaged when it was read back, so it was discarded; check the disk (a restore would say: {problem})"
+                    ));
+                    return Err(ArchiveError::Io { path, source }.into());
+                }
+                opened => drop(opened?),
+            }
         }
+        Ok(CheckedArchive { path, draft, file, rows, unreadable })
     }
 
     fn close_part(&mut self) -> io::Result<()> {

@@ -11,7 +11,7 @@ use kvs_frontend::message;
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::location::name::ENCRYPTED_SUFFIX;
-use kvs_transfer::location::{KeyFile, LocalArchive, Location, Payload, S3Options, local, until};
+use kvs_transfer::location::{KeyFile, LocalArchive, Location, Payload, S3Options};
 use serde::Serialize;
 use serde_json::json;
 
@@ -81,7 +81,7 @@ pub(super) fn stage(
     })
 }
 
-/// Copies a new archive to its destination, and encrypts it if there is a key. One for a pipe or for S3 is verified first.
+/// Copies a new archive to its destination, and encrypts it if there is a key.
 pub(super) async fn send(
     local: &LocalArchive,
     to: &Location,
@@ -91,13 +91,8 @@ pub(super) async fn send(
     stop: impl Future<Output = ()>,
     is_json: bool,
 ) -> Result {
-    let (mut stop, is_file) = (pin!(stop), LocalArchive::in_place(to).is_some());
-    let _spinner =
-        progress::spinner(is_json, if is_file { "encrypting" } else { "verifying and sending" });
-    if !is_file {
-        let verified = until(stop.as_mut(), local::verify(local.path().into())).await;
-        verified.map_err(|source| Failure::input("cannot verify the new archive", source))?;
-    }
+    let is_file = LocalArchive::in_place(to).is_some();
+    let _spinner = progress::spinner(is_json, if is_file { "encrypting" } else { "sending" });
     let archive = Payload::open(local.path(), keys).await;
     let archive = archive.map_err(|source| Failure::input(format!("cannot write {to}"), source))?;
     to.send(archive, s3, reserve, stop).await

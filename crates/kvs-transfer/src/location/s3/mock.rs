@@ -52,6 +52,8 @@ pub(super) enum Fault {
     KeepAlive(Duration),
     /// Replaces the object before it responds.
     Replace,
+    /// Alters the object's bytes, but not its size or ETag, before it responds.
+    Damage,
 }
 
 /// What the server has stored and seen.
@@ -286,6 +288,12 @@ async fn serve(
                 Ok(COMPLETED)
             });
             Body::from_stream(whitespace(time.as_millis() / 10).chain(result)).into_response()
+        }
+        Some(Fault::Damage) => {
+            if let Some(object) = &mut store.lock().unwrap().object {
+                *object = vec![1; object.len()].into();
+            }
+            respond()
         }
         Some(Fault::Replace) => {
             store.lock().unwrap().version += 1;

@@ -39,7 +39,9 @@ use object_store::path::Path as Key;
 use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
 use parking_lot::Mutex;
 use tokio::time::sleep;
+use xxhash_rust::xxh3::Xxh3;
 
+use super::payload::{ALTERED, Checksummed};
 use super::{Entry, Payload, S3Options, until};
 use retries::Retries;
 pub use settings::{S3Credentials, S3Overrides};
@@ -58,7 +60,7 @@ const CONCURRENT_DELETES: usize = 32;
 const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The rest of an upload, which blocking threads read in turn.
-type Source = Arc<Mutex<Box<dyn Read + Send>>>;
+type Source = Arc<Mutex<Checksummed>>;
 
 /// A client for one bucket.
 pub(super) struct Bucket {
@@ -116,7 +118,7 @@ impl Bucket {
         })
     }
 
-    /// Uploads an archive, and checks the size of the object. If that fails or `stop` completes, the upload is aborted.
+    /// Uploads an archive, and reads the object back. If that fails or `stop` completes, the upload is aborted.
     pub(super) async fn upload(
         self,
         archive: Payload,
@@ -124,7 +126,7 @@ impl Bucket {
         stop: impl Future<Output = ()>,
     ) -> io::Result<()> {
         let (key, size) = (parse_key(key)?, archive.size);
-        let source: Source = Arc::new(Mutex::new(archive.reader));
+        let source: Source = Arc::new(Mutex::new(Checksummed::new(archive.reader)));
         let mut unfinished: Option<Box<dyn MultipartUpload>> = None;
         let uploaded = async {
             let mut parts = parts(size, PART_BYTES.max(size.div_ceil(PARTS_MAX)));
@@ -139,15 +141,8 @@ impl Bucket {
                 self.complete(upload, &key, size).await?;
                 unfinished = None;
             }
-            let stored = self.client.head(&key).await.map_err(explain)?.size;
-            if stored != size {
-                // Retention must not count this object as a backup.
-                let _ = self.client.delete(&key).await;
-                return Err(io::Error::other(format!(
-                    "the server stored {stored} of {size} bytes"
-                )));
-            }
-            Ok(())
+            let checksum = source.lock().checksum();
+            self.read_back(&key, size, checksum).await
         };
         let mut stop = pin!(maybe_done(stop));
         let uploaded = until(stop.as_mut(), uploaded).await;
@@ -163,6 +158,29 @@ impl Bucket {
             }
         }
         uploaded
+    }
+
+    /// Fails unless the object has the size and the checksum of what was sent.
+    #[boxed]
+    async fn read_back(&self, key: &Key, size: u64, checksum: u128) -> io::Result<()> {
+        let object = self.client.head(key).await.map_err(explain)?;
+        let problem = if object.size == size {
+            let mut hasher = Box::new(Xxh3::new());
+            for part in parts(size, PART_BYTES) {
+                let etag = object.e_tag.clone();
+                let bytes = read_part(self.client.clone(), key.clone(), etag, part).await?;
+                hasher.update(bytes.as_ref());
+            }
+            if hasher.digest128() == checksum {
+                return Ok(());
+            }
+            ALTERED.to_owned()
+        } else {
+            format!("the server stored {} of {size} bytes", object.size)
+        };
+        // Retention must not count this object as a backup.
+        let _ = self.client.delete(key).await;
+        Err(io::Error::other(problem))
     }
 
     /// Completes an upload of `size` bytes.
@@ -212,13 +230,8 @@ impl Bucket {
             let (client, key, file) = (self.client.clone(), key.clone(), file.clone());
             let etag = object.e_tag.clone();
             async move {
-                let (offset, options) = (part.start, GetOptions::new().with_range(Some(part)));
-                let part = client.get_opts(&key, options).await.map_err(explain)?;
-                if part.meta.e_tag.as_ref().zip(etag).is_some_and(|(now, before)| *now != before) {
-                    return Err(io::Error::other("the object was replaced during the download"));
-                }
-                let bytes = part.bytes().await.map_err(explain)?;
-                blocking(move || file.write_all_at(&bytes, offset)).await
+                let (offset, bytes) = (part.start, read_part(client, key, etag, part).await?);
+                blocking(move || file.write_all_at(bytes.as_ref(), offset)).await
             }
         });
         parts.buffer_unordered(CONCURRENT_PARTS).try_collect().await
@@ -261,6 +274,21 @@ impl Bucket {
         }
         result
     }
+}
+
+/// Downloads a part of the object with the ETag `etag`.
+async fn read_part(
+    client: AmazonS3,
+    key: Key,
+    etag: Option<String>,
+    part: Range<u64>,
+) -> io::Result<impl AsRef<[u8]> + Send + 'static> {
+    let options = GetOptions::new().with_range(Some(part));
+    let part = client.get_opts(&key, options).await.map_err(explain)?;
+    if part.meta.e_tag.as_ref().zip(etag).is_some_and(|(now, before)| *now != before) {
+        return Err(io::Error::other("the object was replaced during the download"));
+    }
+    part.bytes().await.map_err(explain)
 }
 
 /// Sends the remaining parts.

@@ -171,6 +171,13 @@ async fn a_stopped_upload_is_aborted() {
 }
 
 #[tokio::test]
+async fn an_upload_that_reads_back_damaged_fails_and_is_deleted() {
+    let server = Mock::start(|it, _| (it == Operation::Get).then_some(Fault::Damage)).await;
+    assert_eq!(upload(patient(&server), 3, pending()).await.unwrap_err(), ALTERED);
+    assert!(server.with_store(|store| store.object.is_none()));
+}
+
+#[tokio::test]
 async fn a_download_never_mixes_two_objects() {
     let server = Mock::start(|it, _| (it == Operation::Get).then_some(Fault::Replace)).await;
     server.with_store(|store| store.object = Some("old".into()));
