@@ -115,7 +115,7 @@ impl Runner {
         if is_full {
             // No good backup has just been read back, so the newest archive may be a damaged one. It must not displace an intact one.
             let mut damaged = self.shipper().map(Shipper::damaged_archives).unwrap_or_default();
-            damaged.extend(self.backups.damaged_archive());
+            damaged.extend(self.backups.damaged_archives());
             files.retain(|file| !damaged.contains(file));
         }
 

@@ -421,23 +421,30 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_damaged_archive_is_reported_and_replaced() {
+    async fn damaged_archives_are_reported_once_and_the_last_one_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let schedule = BackupSchedule::to(dir.path()).unwrap().staging_dir(dir.path());
         let runner = Runner { schedule, ..embedded_runner(dir.path()) };
         back_up(&runner).await;
-        let (to, good) = runner.own_archive().unwrap();
-        runner.scrub_archive(&to, &good).await.unwrap();
+        let (to, _) = runner.schedule.directory().unwrap();
+        let good = runner.backups.last_seen().last_good.unwrap();
+        let older = dir.path().join(runner.name(1_000).unwrap().to_string());
+        std::fs::copy(&good.location, &older).unwrap();
+        std::fs::write(dir.path().join("kvs-aaaaaaaaaaaa-19700101T000000Z.zip"), "").unwrap();
+        runner.scrub_archives(&to, &good).await.unwrap();
         assert_eq!(runner.backups.last_seen().failures, 0);
 
         let mut bytes = std::fs::read(&good.location).unwrap();
         bytes[50] ^= 4;
-        std::fs::write(&good.location, bytes).unwrap();
-        runner.scrub_archive(&to, &good).await.unwrap();
-        let status = runner.backups.last_seen();
-        let failure = status.last_failure.unwrap();
-        assert!(failure.error.contains(good.archive()) && failure.error.contains("is damaged"));
-        assert!(status.next_ms.unwrap() <= runner.backups.now_ms() + 5_000, "a backup is due");
-        assert!(runner.own_archive().is_none(), "the damage is reported once");
+        for (failures, path) in [(1, older.to_str().unwrap()), (2, good.location.as_str())] {
+            std::fs::write(path, &bytes).unwrap();
+            runner.scrub_archives(&to, &good).await.unwrap();
+            let status = runner.backups.last_seen();
+            let error = status.last_failure.unwrap().error;
+            assert!(error.starts_with(&format!("{path} is damaged")), "{error}");
+            assert_eq!(status.failures, failures);
+        }
+        let next_ms = runner.backups.last_seen().next_ms.unwrap();
+        assert!(next_ms <= runner.backups.now_ms() + 10_000, "a backup is due");
     }
 }

@@ -187,7 +187,9 @@ impl Location {
             Ok::<_, Failure>(match self {
                 Self::Path(path) => local::read_pipe(Some(path.clone()), file).await,
                 Self::Stdio => local::read_pipe(None, file).await,
-                Self::S3 { bucket, key } => Bucket::open(bucket, s3)?.download(key, file).await,
+                Self::S3 { bucket, key } => {
+                    Bucket::open(bucket, s3)?.download(key, file, false).await
+                }
             })
         };
         let fetched = tokio::select! {

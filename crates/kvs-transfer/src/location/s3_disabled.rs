@@ -19,7 +19,7 @@ impl Bucket {
         match self {}
     }
 
-    pub(super) async fn download(self, _: &str, _: File) -> io::Result<()> {
+    pub(super) async fn download(self, _: &str, _: File, _: bool) -> io::Result<()> {
         match self {}
     }
 

@@ -191,8 +191,8 @@ impl Backups {
         }
     }
 
-    /// Returns the name of the last archive that was found missing or damaged.
-    pub fn damaged_archive(&self) -> Option<String> {
+    /// Returns the names of the last archives that were found missing or damaged.
+    pub fn damaged_archives(&self) -> Vec<String> {
         self.remember(None).damaged
     }
 

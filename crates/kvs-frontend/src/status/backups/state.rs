@@ -15,6 +15,8 @@ const CLOCK_SKEW_MAX_MS: u64 = 600_000;
 const AFTER_RESTORE_MS: u64 = 5_000;
 /// The pause after a skipped backup, unless the interval is shorter. The cluster may get its first data at any time.
 const AFTER_SKIP_MS: u64 = 60_000;
+/// The number of damaged archives that the state remembers, so that each is reported once.
+const DAMAGED_MAX: usize = 32;
 
 /// A node's exclusive right to run a backup. It lapses when the node stops renewing it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,9 +57,9 @@ pub struct BackupState {
     /// The last archive that was deleted to free up space.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub evicted: Option<BackupNotice>,
-    /// The name of the last archive that was found missing or damaged.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) damaged: Option<String>,
+    /// The names of the last archives that were found missing or damaged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) damaged: Vec<String>,
 }
 
 impl BackupState {
@@ -137,18 +139,25 @@ impl BackupState {
         self.count_failure(started_ms, failure);
     }
 
-    /// Records that the archive of `good` is lost, which makes a backup due. Returns `false` if it is no longer the last one.
-    pub fn record_damage(&mut self, good: &GoodBackup, failure: &FailedBackup) -> bool {
-        let is_new = self.last_good.as_ref() == Some(good) && !self.is_last_damaged();
+    /// Records that `archive` is lost, which makes a backup due if it is the last good one. Returns `false` if that was known.
+    pub fn record_damage(&mut self, archive: &str, failure: &FailedBackup) -> bool {
+        let is_new = !self.is_damaged(archive);
         if is_new {
-            self.damaged = Some(good.archive().to_owned());
+            if self.damaged.len() >= DAMAGED_MAX {
+                self.damaged.remove(0);
+            }
+            self.damaged.push(archive.to_owned());
             self.count_failure(0, failure.clone());
         }
         is_new
     }
 
+    fn is_damaged(&self, archive: &str) -> bool {
+        self.damaged.iter().any(|it| it == archive)
+    }
+
     fn is_last_damaged(&self) -> bool {
-        self.last_good.as_ref().is_some_and(|it| Some(it.archive()) == self.damaged.as_deref())
+        self.last_good.as_ref().is_some_and(|it| self.is_damaged(it.archive()))
     }
 
     fn count_failure(&mut self, started_ms: u64, mut failure: FailedBackup) {
@@ -297,8 +306,8 @@ pub(super) mod tests {
             r#""pinned":{"at_ms":4,"archive":"a","message":"m"},"evicted":{"at_ms":5,"archive":"a","message":"m"}}"#,
         );
         assert!(serde_json::to_string(&state).unwrap().ends_with(end));
-        state.damaged = Some("a.zip".to_owned());
-        assert!(serde_json::to_string(&state).unwrap().ends_with(r#"},"damaged":"a.zip"}"#));
+        state.damaged = vec!["a.zip".to_owned()];
+        assert!(serde_json::to_string(&state).unwrap().ends_with(r#"},"damaged":["a.zip"]}"#));
         assert_eq!(kvs::internal::BACKUP_STATE, b"\xFF\xFFkvsdb\x0E");
     }
 }

@@ -38,6 +38,15 @@ impl Encrypted {
         }
     }
 
+    /// Returns a decrypted copy of an archive, or the archive itself if it isn't encrypted.
+    async fn decrypt(&self, stored: LocalFile) -> io::Result<LocalFile> {
+        let encrypted = encryption::open_if_encrypted((*stored).as_ref()).await?;
+        let Some(encrypted) = encrypted else { return Ok(stored) };
+        let (archive, output) = self.staging.create().await?;
+        encryption::decrypt_to_file(self.keys.clone(), encrypted, output).await?;
+        Ok(Box::new(archive))
+    }
+
     /// Returns the bytes to store for an object.
     async fn seal(&self, name: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         let Some(keys) = self.keys.clone().filter(|_| is_segment(name)) else {
@@ -113,12 +122,11 @@ impl Storage for Encrypted {
     }
 
     async fn fetch(&self, name: &str) -> io::Result<LocalFile> {
-        let stored = self.inner.fetch(name).await?;
-        let encrypted = encryption::open_if_encrypted((*stored).as_ref()).await?;
-        let Some(encrypted) = encrypted else { return Ok(stored) };
-        let (archive, output) = self.staging.create().await?;
-        encryption::decrypt_to_file(self.keys.clone(), encrypted, output).await?;
-        Ok(Box::new(archive))
+        self.decrypt(self.inner.fetch(name).await?).await
+    }
+
+    async fn fetch_slowly(&self, name: &str) -> io::Result<LocalFile> {
+        self.decrypt(self.inner.fetch_slowly(name).await?).await
     }
 }
 

@@ -25,6 +25,18 @@ impl Prefix {
     fn key(&self, name: &str) -> String {
         format!("{}/{name}", self.prefix).trim_matches('/').to_owned()
     }
+
+    async fn download(&self, name: &str, is_throttled: bool) -> io::Result<LocalFile> {
+        check_name(name)?;
+        let (archive, guarded) = self.staging.create().await?;
+        let (file, key) = (archive.as_file().try_clone()?, self.key(name));
+        tokio::select! {
+            biased;
+            full = local::until_full(guarded) => return Err(full),
+            downloaded = self.client.download(&key, file, is_throttled) => downloaded?,
+        }
+        Ok(Box::new(archive))
+    }
 }
 
 #[async_trait]
@@ -62,14 +74,10 @@ impl Storage for Prefix {
     }
 
     async fn fetch(&self, name: &str) -> io::Result<LocalFile> {
-        check_name(name)?;
-        let (archive, guarded) = self.staging.create().await?;
-        let (file, key) = (archive.as_file().try_clone()?, self.key(name));
-        tokio::select! {
-            biased;
-            full = local::until_full(guarded) => return Err(full),
-            downloaded = self.client.download(&key, file) => downloaded?,
-        }
-        Ok(Box::new(archive))
+        self.download(name, false).await
+    }
+
+    async fn fetch_slowly(&self, name: &str) -> io::Result<LocalFile> {
+        self.download(name, true).await
     }
 }

@@ -29,6 +29,7 @@ use std::time::Duration;
 use futures_util::future::maybe_done;
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{StreamExt, TryStreamExt};
+use kvs::archive::shipping::throttle;
 use kvs::env::blocking;
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::one_line;
@@ -221,15 +222,23 @@ impl Bucket {
         }
     }
 
-    /// Downloads an object into `file`.
+    /// Downloads an object into `file`, at full speed or at the rate of a scrub.
     #[boxed]
-    pub(super) async fn download(&self, key: &str, file: File) -> io::Result<()> {
+    pub(super) async fn download(
+        &self,
+        key: &str,
+        file: File,
+        is_throttled: bool,
+    ) -> io::Result<()> {
         let (key, file) = (parse_key(key)?, Arc::new(file));
         let object = self.client.head(&key).await.map_err(explain)?;
         let parts = stream::iter(parts(object.size, PART_BYTES)).map(|part| {
             let (client, key, file) = (self.client.clone(), key.clone(), file.clone());
             let etag = object.e_tag.clone();
             async move {
+                if is_throttled && part.start > 0 {
+                    throttle(PART_BYTES * CONCURRENT_PARTS as u64).await;
+                }
                 let (offset, bytes) = (part.start, read_part(client, key, etag, part).await?);
                 blocking(move || file.write_all_at(bytes.as_ref(), offset)).await
             }

@@ -54,7 +54,7 @@ async fn complete(bucket: Bucket) -> Result<(), String> {
 
 async fn download(bucket: Bucket) -> io::Result<Vec<u8>> {
     let file = NamedTempFile::new().unwrap();
-    bucket.download("a.zip", file.reopen().unwrap()).await?;
+    bucket.download("a.zip", file.reopen().unwrap(), false).await?;
     std::fs::read(file.path())
 }
 

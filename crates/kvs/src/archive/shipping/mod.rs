@@ -49,7 +49,7 @@ pub use error::ShippingError;
 pub use format::{cluster_of_first_segment, is_segment};
 pub use locate::{RestorePoint, Selector, Span, Until};
 pub use primary::{Gap, SavedBase, Shipper, ShippingStatus, WriteStop};
-pub use read_back::{Pace, ReadBack, scrub_interval};
+pub use read_back::{ReadBack, scrub_interval, throttle};
 pub use replay::{ReplayProgress, Replayed};
 pub use repository::Repository;
 pub use retention::{OwnBase, Retention};

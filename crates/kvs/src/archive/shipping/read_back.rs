@@ -23,22 +23,13 @@ const AVERAGE_RATE: u64 = 16 << 10;
 const INTERVAL_MIN: Duration = Duration::from_secs(15);
 const INTERVAL_MAX: Duration = Duration::from_secs(7 * 86_400);
 
-/// How fast an archive is read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pace {
-    /// As fast as possible.
-    Full,
-    /// Slowly enough that clients don't notice. A download or a decryption that comes first isn't slowed down.
-    Scrub,
-}
-
 /// Returns the pause between two scrubs that each read `bytes`.
 pub fn scrub_interval(bytes: u64) -> Duration {
     (INTERVAL_MIN + Duration::from_secs(bytes / AVERAGE_RATE)).min(INTERVAL_MAX)
 }
 
 /// Waits for as long as a scrub should take to read `bytes`.
-pub(super) async fn throttle(bytes: u64) {
+pub async fn throttle(bytes: u64) {
     sleep(Duration::from_secs_f64(bytes as f64 / SCRUB_RATE)).await;
 }
 
@@ -51,13 +42,14 @@ pub struct ReadBack {
 
 impl Repository {
     /// Checks that the stored archive `name` still has the bytes that were sealed. Its rows were verified before it was stored.
+    /// It reads slowly enough that clients don't notice.
     ///
     /// # Errors
     /// [`Unusable`](super::ShippingError::Unusable) if it is missing or damaged.
     #[boxed]
-    pub async fn read_back(&self, name: &str, pace: Pace) -> Result<ReadBack> {
+    pub async fn read_back(&self, name: &str) -> Result<ReadBack> {
         let read = async {
-            let local = self.storage.fetch(name).await?;
+            let local = self.storage.fetch_slowly(name).await?;
             let path = (*local).as_ref().to_owned();
             let (mut content, seal) = blocking(move || {
                 let mut file = File::open(path)?;
@@ -75,9 +67,7 @@ impl Repository {
                     io::Result::Ok((content, hasher))
                 })
                 .await?;
-                if pace == Pace::Scrub {
-                    throttle(CHUNK_BYTES.min(bytes)).await;
-                }
+                throttle(CHUNK_BYTES.min(bytes)).await;
             }
             let is_intact = hasher.finalize().to_hex().as_bytes() == seal;
             io::Result::Ok(is_intact.then_some(ReadBack { seal, bytes }))

@@ -45,4 +45,9 @@ pub trait Storage: Send + Sync + 'static {
 
     /// Makes an archive available as a local file.
     async fn fetch(&self, name: &str) -> io::Result<LocalFile>;
+
+    /// Like [`fetch`](Self::fetch), but a download runs at the [rate of a scrub](super::throttle).
+    async fn fetch_slowly(&self, name: &str) -> io::Result<LocalFile> {
+        self.fetch(name).await
+    }
 }

@@ -5,7 +5,7 @@ use std::process::Command;
 use super::*;
 
 /// Stops a primary, and returns its storage, which has its directory.
-async fn stop(primary: Primary) -> Arc<Objects> {
+pub(super) async fn stop(primary: Primary) -> Arc<Objects> {
     primary.shipper.flush().await;
     let Primary { kvs, _task: task, storage, .. } = primary;
     drop(task);
@@ -14,7 +14,7 @@ async fn stop(primary: Primary) -> Arc<Objects> {
 }
 
 /// Starts a node on a copy of the directory of a primary that is stopped or idle.
-async fn start_copy(storage: &Objects, name: &str) -> Kvs {
+pub(super) async fn start_copy(storage: &Objects, name: &str) -> Kvs {
     let (from, to) = (storage.dir.path().join("node"), storage.dir.path().join(name));
     assert!(Command::new("cp").arg("-a").args([&from, &to]).status().unwrap().success());
     // With a key of its own, the copy can't find out from the network that the original is running.

@@ -1,5 +1,6 @@
 //! Objects that are lost or damaged, and those that are never stored.
 
+use super::forks::{start_copy, stop};
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -93,6 +94,30 @@ async fn the_scrub_finds_a_flipped_bit_and_asks_for_a_base() {
         assert_eq!(coins(&primary.replayed(Until::Latest).await, "bank").await, 1);
     };
     tokio::join!(flip(true), flip(false));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_scrub_reads_earlier_chains_and_its_findings_outlast_a_restart() {
+    let primary = Primary::start().await;
+    primary.add_base("first").await;
+    primary.ship_coins(1).await;
+    let segment = primary.storage.names(".segment").pop().unwrap();
+    primary.kvs.node().unwrap().give_up_dirty_keys().await.unwrap();
+    until("a new chain", async || primary.status().chain() == 2 && primary.shipper.has_chain())
+        .await;
+    primary.add_base("second").await;
+    std::fs::write(primary.dir().join("first"), "truncated").unwrap();
+    primary.storage.objects.lock().get_mut(&segment).unwrap()[10] ^= 4;
+    until("both are found", async || {
+        primary.status().gap.is_some_and(|gap| gap.reason.starts_with(&segment))
+            && primary.shipper.damaged_archives() == ["first"]
+    })
+    .await;
+    assert!(!primary.shipper.needs_base().await);
+
+    let storage = stop(primary).await;
+    let restarted = Shipper::new(&start_copy(&storage, "restarted").await, None);
+    assert_eq!(restarted.damaged_archives(), ["first"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

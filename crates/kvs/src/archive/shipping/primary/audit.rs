@@ -98,7 +98,7 @@ impl Shipper {
         } else {
             before.hole.filter(|it| it.is_in_chain_of(start))
         };
-        let hole = hole.max(before.scrub.apply(start, bases.first(), &mut inventory));
+        let hole = hole.max(self.findings()?.apply(start, bases.first(), &mut inventory));
         let usable =
             Vec::from_iter(inventory.bases.iter().filter(|it| Some(&it.after) >= hole.as_ref()));
         let has_record_log = match usable.last() {

@@ -1,23 +1,27 @@
-//! Reads the chain's objects back: each new segment once, and all of them in repeated passes. New segments wait while a
-//! pass reads a base.
+//! Reads the backup's objects back: each new segment once, and concurrently those of all chains in repeated passes.
 //!
 //! A pass goes from the newest object to the oldest, because the latest time is the one that most restores need. The progress is
-//! part of the status, so another node continues it, unless all have restarted. The scrub only notes damage, and the audit acts on it.
+//! part of the status, so another node continues it. After a restart of all nodes, a new pass begins. The scrub only records
+//! damage in the current chain, and the audit acts on it.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
+use futures_util::future::join;
+use kvs_macros::boxed;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+use super::findings::{Damage, Findings, ObjectId};
 use super::peers::Request;
 use super::shipper::{INTERVAL, Shipper, millis};
+use super::status::Gap;
 use crate::archive::shipping::error::Result;
 use crate::archive::shipping::format::{BaseId, SegmentId};
-use crate::archive::shipping::read_back::{Pace, scrub_interval, throttle};
-use crate::archive::shipping::repository::{damage, intact};
-use crate::archive::shipping::verify::{Inventory, Object};
+use crate::archive::shipping::read_back::{scrub_interval, throttle};
+use crate::archive::shipping::repository::{MISSING, damage};
+use crate::archive::shipping::state::Fields;
 
 /// What a request costs, in bytes, even for an empty object.
 const REQUEST_BYTES: u64 = 4 << 10;
@@ -26,7 +30,7 @@ const OBJECT_PAUSE: Duration = Duration::from_millis(20);
 /// The number of failed steps in a row that count as an error.
 const FAILURES_MAX: u32 = 3;
 
-/// The progress and the findings of the scrub of one chain.
+/// The progress of the scrub, since the ring began `chain`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Scrub {
     chain: u64,
@@ -38,58 +42,43 @@ pub(super) struct Scrub {
     bytes: u64,
     /// When the last pass finished.
     finished_ms: u64,
-    /// The last damaged segment, and its problem. No time after it can be restored from an earlier base.
-    damaged_segment: Option<(u64, String)>,
-    damaged_bases: Vec<DamagedBase>,
-    /// Why the scrub is stuck.
-    pub(super) error: Option<String>,
+    /// Why the new segments can't be read, and why the pass is stuck.
+    new_error: Option<String>,
+    pass_error: Option<String>,
+}
+
+impl Scrub {
+    /// Returns why the scrub is stuck.
+    pub(super) fn error(&self) -> Option<String> {
+        self.new_error.clone().or(self.pass_error.clone())
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Cursor {
     Base(BaseId),
-    Segment { number: u64, oldest: u64 },
+    Segment { id: SegmentId, oldest: u64 },
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct DamagedBase {
-    id: BaseId,
-    archive: String,
-    problem: String,
-}
-
-impl Scrub {
-    /// Moves the damaged objects of the chain that begins after `start` to the problems of its `inventory`. Returns the last
-    /// damaged segment. `oldest` is the chain's oldest base.
-    pub(super) fn apply(
-        &self,
-        start: &SegmentId,
-        oldest: Option<&BaseId>,
-        inventory: &mut Inventory,
-    ) -> Option<SegmentId> {
-        for DamagedBase { id, problem, .. } in &self.damaged_bases {
-            if inventory.bases.contains(id) {
-                inventory.bases.retain(|it| it != id);
-                inventory.problems.push((Object::Base(id.clone()), problem.clone()));
-            }
-        }
-        let is_needed = |number: u64| oldest.is_some_and(|base| base.after.number < number);
-        let (number, problem) = self
-            .damaged_segment
-            .clone()
-            .filter(|it| self.chain == start.chain && is_needed(it.0))?;
-        inventory.problems.push((Object::Segment(number), problem));
-        Some(start.at(number))
-    }
+/// The two parts of a scrub.
+#[derive(Clone, Copy)]
+enum Part {
+    NewSegments,
+    Passes,
 }
 
 impl Shipper {
     /// Returns the names of the archives that the scrub has found damaged.
     pub fn damaged_archives(&self) -> Vec<String> {
-        self.task.status().scrub.damaged_bases.into_iter().map(|it| it.archive).collect()
+        let findings = self.findings().unwrap_or_default();
+        findings.damage.into_iter().filter_map(|it| it.archive).collect()
     }
 
-    /// Scrubs the chain that begins after `start`, and notifies `found` of new damage.
+    pub(super) fn findings(&self) -> Result<Findings> {
+        Findings::of(self.task.ring()?.1.shipping())
+    }
+
+    /// Scrubs the chain that begins after `start` and those before it. Notifies `found` of new damage in that chain.
     pub(super) async fn scrub(&self, start: &SegmentId, found: &Notify) -> Infallible {
         let (chain, finished_ms) = (start.chain, self.task.kvs.now_ms());
         // After a restart, the first pass reads what came before.
@@ -99,13 +88,24 @@ impl Shipper {
                 status.scrub = Scrub { chain, read_back, finished_ms, ..Scrub::default() };
             }
         });
+        let repeat = |part| self.repeat_steps(part, start, found);
+        join(repeat(Part::NewSegments), repeat(Part::Passes)).await.0
+    }
+
+    async fn repeat_steps(&self, part: Part, start: &SegmentId, found: &Notify) -> Infallible {
         let mut failures = 0;
         loop {
-            let step = Box::pin(self.scrub_step(start, found)).await;
+            let step = match part {
+                Part::NewSegments => self.read_new_segments(start, found).await.map(|()| false),
+                Part::Passes => self.continue_pass(start, found).await,
+            };
             failures = if step.is_ok() { 0 } else { FAILURES_MAX.min(failures + 1) };
             let error = step.as_ref().err().filter(|_| failures == FAILURES_MAX);
             let error = error.map(|error| format!("cannot read the backup back: {error}"));
-            self.task.update(|status| status.scrub.error = error);
+            self.task.update(|status| match part {
+                Part::NewSegments => status.scrub.new_error = error,
+                Part::Passes => status.scrub.pass_error = error,
+            });
             sleep(if matches!(step, Ok(true)) { OBJECT_PAUSE } else { INTERVAL }).await;
         }
     }
@@ -115,23 +115,29 @@ impl Shipper {
         if last.is_in_chain_of(start) { last.number } else { 0 }
     }
 
-    /// Reads the new segments, and one more object if a pass is due. Returns whether a pass is running.
-    async fn scrub_step(&self, start: &SegmentId, found: &Notify) -> Result<bool> {
-        let (Scrub { read_back, cursor, bytes, finished_ms, .. }, last) =
-            (self.task.status().scrub, self.last_number(start));
+    #[boxed]
+    async fn read_new_segments(&self, start: &SegmentId, found: &Notify) -> Result<()> {
+        let (read_back, last) = (self.task.status().scrub.read_back, self.last_number(start));
         for number in read_back + 1..=last {
-            self.scrub_segment(&start.at(number), found).await?;
+            self.scrub_segment(&start.at(number), start.chain, found).await?;
             self.task.update(|status| status.scrub.read_back = number);
         }
+        Ok(())
+    }
+
+    /// Reads one more object if a pass is due. Returns whether a pass is running.
+    #[boxed]
+    async fn continue_pass(&self, start: &SegmentId, found: &Notify) -> Result<bool> {
+        let Scrub { cursor, bytes, finished_ms, .. } = self.task.status().scrub;
         let rested_ms = self.task.kvs.now_ms().abs_diff(finished_ms);
         if cursor.is_none() && rested_ms < millis(scrub_interval(bytes)) {
             return Ok(false);
         }
-        let next = self.next_object(start, cursor.as_ref(), last).await?;
+        let next = self.next_object(start, cursor.as_ref()).await?;
         let read = match &next {
-            Some(Cursor::Base(id)) => self.scrub_base(id, found).await?,
-            Some(Cursor::Segment { number, .. }) => {
-                let read = self.scrub_segment(&start.at(*number), found).await?;
+            Some(Cursor::Base(id)) => self.scrub_base(id, start.chain, found).await?,
+            Some(Cursor::Segment { id, .. }) => {
+                let read = self.scrub_segment(id, start.chain, found).await?;
                 throttle(read).await;
                 read
             }
@@ -146,71 +152,128 @@ impl Shipper {
         Ok(is_running)
     }
 
-    /// Returns the object that a pass reads after `cursor`: first the bases, and then the segments up to `last` that follow one.
+    /// Returns the object that a pass reads after `cursor`. In each chain, those are the bases, and then the segments that follow one.
     async fn next_object(
         &self,
         start: &SegmentId,
         cursor: Option<&Cursor>,
-        last: u64,
     ) -> Result<Option<Cursor>> {
-        let segment =
-            |number, oldest| (number >= oldest).then_some(Cursor::Segment { number, oldest });
-        let previous = match cursor {
-            Some(Cursor::Segment { number, oldest }) => return Ok(segment(number - 1, *oldest)),
-            Some(Cursor::Base(id)) => Some(id),
-            None => None,
-        };
-        let bases = self.bases_of(start).await?;
-        self.task.update(|status| status.scrub.damaged_bases.retain(|it| bases.contains(&it.id)));
-        Ok(match bases.iter().rfind(|id| previous.is_none_or(|previous| *id < previous)) {
-            Some(id) => Some(Cursor::Base(id.clone())),
-            None => bases.first().and_then(|base| segment(last, base.after.next().number)),
-        })
-    }
-
-    /// Checks a segment, and returns its size. A missing one is left to the audit, because retention may have deleted it.
-    async fn scrub_segment(&self, id: &SegmentId, found: &Notify) -> Result<u64> {
-        let (bytes, problem) = match damage(self.repository()?.segment(id).await)? {
-            Ok(segment) => (segment.map_or(0, |it| it.size() as u64), None),
-            Err(problem) => (0, Some(problem)),
-        };
-        let is_new = self.task.update(|status| {
-            let known = &mut status.scrub.damaged_segment;
-            let Some(problem) = problem else {
-                known.take_if(|it| it.0 == id.number);
-                return false;
-            };
-            let is_new = known.as_ref().is_none_or(|it| it.0 < id.number);
-            if is_new {
-                *known = Some((id.number, problem));
-            }
-            is_new
-        });
-        if is_new {
-            // A new base must follow an intact segment, and an idle ring stores none.
-            self.peers.ask::<()>(Request::Hurry(self.task.kvs.now_ms())).await;
-            found.notify_one();
+        if let Some(Cursor::Segment { id, oldest }) = cursor
+            && id.number > *oldest
+        {
+            return Ok(Some(Cursor::Segment { id: id.at(id.number - 1), oldest: *oldest }));
         }
-        Ok(bytes)
+        let repository = self.repository()?;
+        let cluster = repository.history_of(&start.cluster).await?;
+        let bases = cluster.bases_of(&cluster.lineage.ancestors(start.chain));
+        self.change_findings(&|it| it.forget_deleted(&bases, start.chain)).await?;
+        let finished_chain = match cursor {
+            Some(Cursor::Base(previous)) => {
+                let chain = previous.after.chain;
+                let older = bases.iter().rfind(|it| it.after.chain == chain && *it < previous);
+                if let Some(id) = older {
+                    return Ok(Some(Cursor::Base(id.clone())));
+                }
+                let first = bases.iter().find(|it| it.after.chain == chain);
+                if let Some(BaseId { after, .. }) = first {
+                    let last = match chain == start.chain {
+                        true => Some(start.at(self.last_number(start))),
+                        false => repository.last_after(after).await?,
+                    };
+                    if let Some(id) = last.filter(|it| it > after) {
+                        return Ok(Some(Cursor::Segment { id, oldest: after.next().number }));
+                    }
+                }
+                chain
+            }
+            Some(Cursor::Segment { id, .. }) => id.chain,
+            None => u64::MAX,
+        };
+        Ok(bases.iter().rfind(|it| it.after.chain < finished_chain).cloned().map(Cursor::Base))
     }
 
-    /// Checks the archive of a base, and returns its size. The audit checks the base itself.
-    async fn scrub_base(&self, id: &BaseId, found: &Notify) -> Result<u64> {
+    /// Checks a segment, and returns its size. The audit finds the missing ones of the ring's `chain`.
+    #[boxed]
+    async fn scrub_segment(&self, id: &SegmentId, chain: u64, found: &Notify) -> Result<u64> {
         let repository = self.repository()?;
-        let Some(base) = intact(repository.base(id).await)?.map(|it| it.header) else {
-            return Ok(0);
+        let read = match damage(repository.segment(id).await)? {
+            Ok(Some(segment)) => Ok(segment.size() as u64),
+            Ok(None) => {
+                // Retention deletes a base before the segments that follow it.
+                if id.chain == chain
+                    || self.bases_of(id).await?.first().is_none_or(|base| base.after >= *id)
+                {
+                    return Ok(0);
+                }
+                damage(Err(repository.unusable(&id.name(), MISSING)))?
+            }
+            Err(problem) => Err(problem),
         };
-        let read = repository.read_back(&base.archive, Pace::Scrub).await.and_then(|read| {
-            let other = || repository.unusable(&base.archive, "is another archive");
-            (read.seal == base.seal).then_some(read.bytes).ok_or_else(other)
-        });
-        let read = damage(read)?;
-        self.task.update(|status| status.scrub.damaged_bases.retain(|it| it.id != *id));
-        Ok(read.unwrap_or_else(|problem| {
-            let damaged = DamagedBase { id: id.clone(), archive: base.archive, problem };
-            self.task.update(|status| status.scrub.damaged_bases.push(damaged));
+        self.record(ObjectId::Segment(id.clone()), None, read, chain, found).await
+    }
+
+    /// Checks a base and its archive, and returns the archive's size.
+    async fn scrub_base(&self, id: &BaseId, chain: u64, found: &Notify) -> Result<u64> {
+        let repository = self.repository()?;
+        let (archive, read) = match damage(repository.base(id).await)?.map(|it| it.header) {
+            Ok(base) => {
+                let read = repository.read_back(&base.archive).await.and_then(|read| {
+                    let other = || repository.unusable(&base.archive, "is another archive");
+                    (read.seal == base.seal).then_some(read.bytes).ok_or_else(other)
+                });
+                (Some(base.archive), damage(read)?)
+            }
+            Err(problem) => (None, Err(problem)),
+        };
+        // Retention deletes a base before its archive.
+        if read.is_err() && !repository.exists(&id.name()).await? {
+            return Ok(0);
+        }
+        self.record(ObjectId::Base(id.clone()), archive, read, chain, found).await
+    }
+
+    /// Stores what a `read` has found, reports new damage, and returns the size. The ring ships to `chain`.
+    #[boxed]
+    async fn record(
+        &self,
+        object: ObjectId,
+        archive: Option<String>,
+        read: Result<u64, String>,
+        chain: u64,
+        found: &Notify,
+    ) -> Result<u64> {
+        let new = match read {
+            Ok(bytes) => {
+                self.change_findings(&|it| it.damage.retain(|it| it.object != object)).await?;
+                return Ok(bytes);
+            }
+            Err(problem) => Damage { object, archive, problem },
+        };
+        if !self.change_findings(&|it| it.add(new.clone())).await? {
+            return Ok(0);
+        }
+        let at_ms = self.task.kvs.now_ms();
+        if new.object.chain() == chain {
+            // A new base must follow an intact segment, and an idle ring stores none.
+            self.peers.ask::<()>(Request::Hurry(at_ms)).await;
             found.notify_one();
-            0
-        }))
+        } else {
+            let reason = new.problem;
+            tracing::error!(%reason, "some earlier times of the continuous backup can't be restored");
+            self.task.update(|status| status.gap = Some(Gap { at_ms, reason }));
+        }
+        Ok(0)
+    }
+
+    /// Changes the stored findings, and returns whether that had any effect.
+    async fn change_findings(&self, change: &(dyn Fn(&mut Findings) + Sync)) -> Result<bool> {
+        let (node, layout) = self.task.ring()?;
+        let (state, before) = (layout.shipping(), Findings::of(layout.shipping())?);
+        let mut findings = before.clone();
+        change(&mut findings);
+        if findings != before {
+            node.set_shipping(state.clone(), findings.stored_in(state)?).await?;
+        }
+        Ok(findings != before)
     }
 }

@@ -118,11 +118,7 @@ impl Shipper {
         (self.should_ship(&layout) || layout.shipping().is_on).then_some(ShippingStatus {
             lag_ms,
             records_ms,
-            error: status
-                .error
-                .clone()
-                .or(status.audit_error.clone())
-                .or(status.scrub.error.clone()),
+            error: status.error.clone().or(status.audit_error.clone()).or(status.scrub.error()),
             ..status
         })
     }
