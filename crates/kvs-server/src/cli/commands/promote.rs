@@ -99,6 +99,9 @@ pub(super) fn fence_note(fence: Fence) -> &'static str {
         Fence::Recorded => {
             "if the old primary can reach the backup's location, it has had time to stop, and refuses reads and writes. Otherwise keep the old primary from taking writes: they no longer reach this cluster"
         }
+        Fence::Unconfirmed => {
+            "WARNING: the promotion is recorded, but the old primary was not seen to stop, and may still accept writes. Check it with `kvs dump status`. Until it has stopped, you must keep the old primary from taking writes: stop its nodes, or cut its clients off"
+        }
         Fence::Pending => {
             "the old primary will NOT refuse writes yet, because the backup's location is unreachable or read-only; this cluster keeps trying to record the promotion there for a day. You must keep the old primary from taking writes: stop its nodes, or cut its clients off"
         }

@@ -122,7 +122,7 @@ pub(super) async fn run(args: SwitchArgs, target: &Target, out: &mut Output) -> 
             fence_note(fence)
         ),
         (_, Fence::Taken) => fence_note(Fence::Taken).to_owned(),
-        (_, Fence::Recorded) => "the old primary refuses writes; point the clients at the new one".to_owned(),
+        (_, Fence::Recorded | Fence::Unconfirmed) => "the old primary refuses writes; point the clients at the new one".to_owned(),
         (_, Fence::Pending | Fence::Skipped) => "the old primary refuses writes; point the clients at the new one. The promotion is not recorded at the backup's location, so other standbys don't follow it".to_owned(),
     };
     note(&advice, is_json);

@@ -36,6 +36,7 @@ struct Objects {
     capacity: AtomicUsize,
     is_read_only: AtomicBool,
     is_unreadable: AtomicBool,
+    has_unreadable_segments: AtomicBool,
     is_versioned: AtomicBool,
     /// The number of times that an object was overwritten.
     replacements: AtomicUsize,
@@ -62,6 +63,7 @@ impl Objects {
             capacity: usize::MAX.into(),
             is_read_only: is_read_only.into(),
             is_unreadable: false.into(),
+            has_unreadable_segments: false.into(),
             is_versioned: false.into(),
             replacements: 0.into(),
         })
@@ -108,7 +110,9 @@ impl Storage for Objects {
     }
 
     async fn read(&self, name: &str, _: u64) -> io::Result<Option<Vec<u8>>> {
-        if self.is_unreadable.load(SeqCst) {
+        if self.is_unreadable.load(SeqCst)
+            || name.ends_with(".segment") && self.has_unreadable_segments.load(SeqCst)
+        {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
         Ok(self.objects.lock().get(name).cloned())

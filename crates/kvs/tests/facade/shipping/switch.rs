@@ -83,6 +83,19 @@ async fn a_planned_switch_loses_no_write_and_the_successor_takes_over_the_backup
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_says_that_it_has_not_seen_the_old_primary_stop() {
+    let primary = Primary::start().await;
+    primary.add_base("base").await;
+    let storage = Objects::on(primary.storage.dir.clone(), primary.storage.objects.clone(), false);
+    let nodes = [start_node(&primary.dir().join("standby")).await];
+    let (standby, _tasks) = follow(storage.clone(), &nodes, Duration::ZERO).await;
+    primary.caught_up(&standby).await;
+    storage.has_unreadable_segments.store(true, SeqCst);
+    let forced = PromoteOptions { is_forced: true, ..PromoteOptions::default() };
+    assert_eq!(try_promote(&standby, forced).await.unwrap().fence, Fence::Unconfirmed);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_promotion_stops_the_old_primary_unless_it_is_a_rehearsal() {
     let primary = Primary::start().await;
     primary.add_base("base").await;

@@ -170,7 +170,7 @@ impl Singleton<StandbyStatus> {
         if !source.is_forced() {
             applied?;
         }
-        let fence = self.fence(&source, time_ms, repository).await?;
+        let mut fence = self.fence(&source, time_ms, repository).await?;
         if let Some((repository, base)) = repository.zip(source.base.as_ref())
             && fence == Fence::Recorded
             && !source.is_primary_stopped
@@ -180,6 +180,7 @@ impl Singleton<StandbyStatus> {
                 tracing::warn!(
                     "the old primary has not been seen to stop; keep its clients away from it"
                 );
+                fence = Fence::Unconfirmed;
             }
         }
         let is_torn = !source.is_checked && !source.torn.at(reached.segment).is_empty();
@@ -233,16 +234,21 @@ impl Singleton<StandbyStatus> {
 /// Waits until the primary that has stored the segment `last` has seen the promotion, or has fallen silent.
 ///
 /// The primary looks before each round. One may have begun already, so it has stopped its writes once it has completed two more.
+/// While the storage fails, the primary doesn't count as silent.
 async fn until_primary_stops(repository: &Repository, mut last: SegmentId) {
     let (mut end_ms, mut rounds, mut heard) = (None, 0, Instant::now());
     while rounds < 2 && heard.elapsed() < SILENCE_MAX {
-        if let Ok(Some(later)) = repository.last_after(&last).await {
-            (last, heard) = (later, Instant::now());
+        match repository.last_after(&last).await {
+            Ok(Some(later)) => (last, heard) = (later, Instant::now()),
+            Ok(None) => {}
+            Err(_) => heard = Instant::now(),
         }
-        if let Ok(Some(now_ms)) = repository.end_ms(&last).await
-            && end_ms.replace(now_ms).is_some_and(|before_ms| before_ms < now_ms)
-        {
-            (rounds, heard) = (rounds + 1, Instant::now());
+        match repository.end_ms(&last).await {
+            Ok(Some(now_ms)) if end_ms.replace(now_ms).is_some_and(|ms| ms < now_ms) => {
+                (rounds, heard) = (rounds + 1, Instant::now());
+            }
+            Ok(_) => {}
+            Err(_) => heard = Instant::now(),
         }
         sleep(STOP_PAUSE).await;
     }

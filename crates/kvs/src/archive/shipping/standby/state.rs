@@ -102,6 +102,8 @@ pub enum Fence {
     Pending,
     /// The backup says that another standby has replaced the primary.
     Taken,
+    /// The promotion is recorded, but the old primary wasn't seen to stop in time.
+    Unconfirmed,
 }
 
 /// The data with which a standby began to accept writes.
