@@ -30,7 +30,7 @@ use super::schedule::BackupSchedule;
 pub(super) const TARGET: &str = "kvs::serve::backups::runner";
 /// How often a running backup renews its claim.
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
-/// A claim lapses after this long without a renewal or a heartbeat. Release 0.1.2 waits as long, but only for a renewal.
+/// A claim lapses after this long without a renewal or a heartbeat.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often recording a result is tried, a second apart. After that the claim lapses, and the backup is repeated.
 const RECORD_ATTEMPTS: u32 = 10;
@@ -345,7 +345,7 @@ mod tests {
         Runner { kvs, job, backups, schedule, chain: None, node: String::new() }
     }
 
-    /// The claim's holder sends no heartbeats, like a node of release 0.1.2.
+    /// The claim's holder sends no heartbeats, because another node has become the active one.
     #[tokio::test(start_paused = true)]
     async fn a_claim_lapses_only_without_renewals() {
         let dir = tempfile::tempdir().unwrap();

@@ -23,25 +23,18 @@ pub(super) enum Request {
     Layout { id: u64 },
     /// Reply: [`Tail`](crate::log::tails::Tail).
     Tail { id: u64, bucket: Bucket },
-    /// Rows of entities as of a log position, after a stored key. Reply: [`Rows`].
-    Entities { id: u64, bucket: Bucket, upto: Position, after: Option<Bytes> },
+    /// Rows of entities as of a log position, after a stored key, with those of the intents of the `committed` branches.
+    /// Reply: [`Rows`].
+    Entities { id: u64, bucket: Bucket, upto: Position, after: Option<Bytes>, committed: Vec<u64> },
     /// The replica's stored rows, after a record's stored key. Reply: [`Rows`].
     Records { id: u64, bucket: Bucket, after: Option<Bytes> },
     /// The intents and decisions as of a log position. Reply: [`Summary`](super::verdicts::Summary).
     TwoPhase { id: u64, bucket: Bucket, upto: Position },
-    /// Like `Entities`, with the rows of the intents of these branches.
-    WithIntents {
-        id: u64,
-        bucket: Bucket,
-        upto: Position,
-        after: Option<Bytes>,
-        committed: Vec<u64>,
-    },
 }
 
 impl Request {
     pub(super) fn reads_rows(&self) -> bool {
-        matches!(self, Self::Entities { .. } | Self::Records { .. } | Self::WithIntents { .. })
+        matches!(self, Self::Entities { .. } | Self::Records { .. })
     }
 }
 
@@ -74,15 +67,11 @@ mod tests {
             (Request::Layout { id }, vec![1, 5, 7]),
             (Request::Tail { id, bucket }, vec![1, 6, 7, 3]),
             (
-                Request::Entities { id, bucket, upto, after: None },
-                [&[1, 7, 7, 3][..], &start, &[0]].concat(),
+                Request::Entities { id, bucket, upto, after: None, committed: vec![5] },
+                [&[1, 7, 7, 3][..], &start, &[0, 1, 5]].concat(),
             ),
             (Request::Records { id, bucket, after: key() }, vec![1, 8, 7, 3, 1, 1, b'k']),
             (Request::TwoPhase { id, bucket, upto }, [&[1, 9, 7, 3][..], &start].concat()),
-            (
-                Request::WithIntents { id, bucket, upto, after: None, committed: vec![5] },
-                [&[1, 10, 7, 3][..], &start, &[0, 1, 5]].concat(),
-            ),
         ] {
             assert_eq!(encode(&request).unwrap(), bytes, "{request:?}");
         }

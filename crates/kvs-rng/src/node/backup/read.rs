@@ -35,8 +35,6 @@ const LAST_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long one call skips empty buckets before it returns an empty page.
 const SKIP_MAX: Duration = Duration::from_millis(200);
 const CURSOR: &str = "cursor of a snapshot";
-/// The first byte of a cursor with [`Verdicts`]. Any other starts with 1, and nodes of all releases can continue it.
-const WITH_VERDICTS: u8 = 2;
 
 /// A reader's complete state. The reader keeps it between calls, so it can resume at any node.
 #[derive(Default, Serialize, Deserialize)]
@@ -72,8 +70,7 @@ impl Snapshots {
     pub(super) async fn read(&self, id: u64, cursor: &[u8]) -> Result<(SnapshotPage, Offsets)> {
         let decoded = match cursor {
             [] => Ok(Default::default()),
-            [WITH_VERDICTS, bytes @ ..] => methods::decode(bytes),
-            bytes => methods::decode(bytes).map(|cursor| (cursor, Verdicts::default())),
+            bytes => methods::decode::<(Cursor, Verdicts)>(bytes),
         };
         let (cursor, verdicts) = decoded.map_err(|error| DbaError::decode(CURSOR, error))?;
         let (layout, chosen) = (self.layout_of(id).await?, Offsets::default());
@@ -130,10 +127,8 @@ impl Reader<'_> {
                 Ok(Vec::new())
             }
             Step::Entities(upto) => {
-                let request = match self.verdicts.committed_in(bucket) {
-                    none if none.is_empty() => Request::Entities { id, bucket, upto, after },
-                    committed => Request::WithIntents { id, bucket, upto, after, committed },
-                };
+                let committed = self.verdicts.committed_in(bucket);
+                let request = Request::Entities { id, bucket, upto, after, committed };
                 let Rows { rows, end } = self.ask_any(bucket, &request).await?;
                 self.cursor.after = end;
                 if self.cursor.after.is_none() {
@@ -158,12 +153,7 @@ impl Reader<'_> {
     }
 
     fn encode_cursor(&self) -> Result<Vec<u8>> {
-        let encoded = if self.verdicts == Verdicts::default() {
-            methods::encode(&self.cursor)
-        } else {
-            let both = methods::encode(&(&self.cursor, &self.verdicts));
-            both.map(|bytes| [&[WITH_VERDICTS], bytes.as_slice()].concat())
-        };
+        let encoded = methods::encode(&(&self.cursor, &self.verdicts));
         encoded.map_err(|fault| DbaError::encode(CURSOR, fault.message))
     }
 

@@ -35,8 +35,7 @@ impl Snapshots {
         let part = |id| self.registry.renew(id).map_err(refused);
         if let Request::Tail { bucket, .. }
         | Request::Entities { bucket, .. }
-        | Request::TwoPhase { bucket, .. }
-        | Request::WithIntents { bucket, .. } = request
+        | Request::TwoPhase { bucket, .. } = request
         {
             self.logs.check_in_service(bucket).map_err(refused)?;
         }
@@ -57,10 +56,7 @@ impl Snapshots {
                 let position = Logs::tail_in(&part.rows, bucket).await.map_err(refused)?;
                 encode(&Tail { position, is_in_doubt: part.in_doubt.contains(&bucket) })
             }
-            Request::Entities { id, bucket, upto, after } => {
-                self.entities(&*part(id)?, (bucket, upto), after, &[]).await
-            }
-            Request::WithIntents { id, bucket, upto, after, committed } => {
+            Request::Entities { id, bucket, upto, after, committed } => {
                 self.entities(&*part(id)?, (bucket, upto), after, &committed).await
             }
             Request::TwoPhase { id, bucket, upto } => {

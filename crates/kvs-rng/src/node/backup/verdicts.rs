@@ -40,7 +40,7 @@ impl Summary {
 }
 
 /// What a reader knows about the buckets that it hasn't finished. It is part of the cursor.
-#[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Verdicts {
     /// The positions of the buckets whose decisions were read early.
     pub(super) positions: BTreeMap<Bucket, Position>,
