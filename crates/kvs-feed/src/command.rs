@@ -1,11 +1,12 @@
 //! Feed commands.
 
 use kvs_core::codec::{Bytes, Encoded, Raw};
+use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
     Access, Context, LifecycleStep, Operation, Output, PAGE_ITEMS_MAX, page_items,
 };
-use kvs_core::entity::typed::ValueUse;
+use kvs_core::entity::typed::{self, ValueUse};
 use kvs_core::env::Env;
 use kvs_core::limits::VALUE_BYTES_MAX;
 use kvs_core::{Batch, BoxStream, DbaError, Result, Value, stream};
@@ -194,6 +195,23 @@ impl FeedCommand {
         }
         state.expires_at_ms = None;
         state.header()
+    }
+
+    /// Returns the header of a restored feed, whose readers must start again because its history diverges from the original's. Returns
+    /// `None` for the header of another type, or of a feed that has no stream of changes yet.
+    ///
+    /// ```
+    /// use kvs_core::{entity::header, env::Env};
+    ///
+    /// let list = header::encode("list", &1_u64)?;
+    /// assert_eq!(kvs_feed::FeedCommand::restored_header(&list, &Env::system()), None);
+    /// # Ok::<(), kvs_core::DbaError>(())
+    /// ```
+    pub fn restored_header(header: &[u8], env: &Env) -> Option<Vec<u8>> {
+        let header = Some(header).filter(|it| header::is_kind(it, Self::TYPE))?;
+        let mut state = State::read(b"", Some(header)).ok().filter(State::is_upgraded)?;
+        state.renew_epoch(env);
+        Some(typed::with_shapes_of(&state.header().ok()?, header))
     }
 
     /// Returns the entries of a plain add.

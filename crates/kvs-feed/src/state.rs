@@ -122,6 +122,11 @@ impl State {
         }
     }
 
+    /// Starts a new history, in a copy that has replaced all rows under its name.
+    pub(crate) fn renew_epoch(&mut self, env: &Env) {
+        self.epoch = random_id(env).into();
+    }
+
     /// Starts a new history, in a copy.
     pub(crate) fn fork(&mut self, env: &Env) {
         self.fork_with(|| random_id(env));

@@ -194,6 +194,19 @@ pub fn without_shapes(header: &[u8]) -> Option<Vec<u8>> {
     typed::shapes(header).map(|_| typed::with_shapes(header, None))
 }
 
+/// Returns `header` with the shapes of the header that it replaces.
+///
+/// ```
+/// use kvs_core::entity::{header, typed};
+///
+/// let (old, new) = (header::encode("list", &1_u64)?, header::encode("list", &2_u64)?);
+/// assert_eq!(typed::with_shapes_of(&new, &old), new);
+/// # Ok::<(), kvs_core::DbaError>(())
+/// ```
+pub fn with_shapes_of(header: &[u8], replaced: &[u8]) -> Vec<u8> {
+    typed::with_shapes(header, typed::shapes(replaced))
+}
+
 /// The rows of one entity, with a [`TypeCheck`].
 struct CheckedRows {
     rows: Arc<dyn Dba>,

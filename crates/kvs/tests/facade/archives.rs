@@ -400,3 +400,22 @@ async fn a_restore_names_the_keys_that_it_cannot_read_and_loads_the_rest() {
     assert_eq!((report.rows, report.unreadable.as_deref()), (1, Some(r#""bad" in database 0"#)));
     assert_eq!(kvs.type_of("good").await.unwrap().as_deref(), Some("register"));
 }
+
+#[tokio::test]
+async fn the_reader_of_a_restored_feed_starts_again() {
+    use kvs::{FeedEvent, FeedStart};
+
+    let (dir, kvs) = (tempfile::tempdir().unwrap(), Kvs::memory());
+    let (path, feed) = (dir.path().join("feed.zip"), kvs.feed::<u64>("feed"));
+    feed.add(&1).await.unwrap();
+    kvs.save(&path, |_| {}).await.unwrap();
+    feed.add(&2).await.unwrap();
+    let position = feed.info().await.unwrap().position;
+
+    merge(&kvs, &path).await;
+    assert!(kvs.feed::<i64>("feed").get(Eid(1)).await.is_err(), "the feed keeps its shape");
+    // The feed reaches the reader's position again, with another entry.
+    assert_eq!(feed.add(&3).await.unwrap(), Eid(2));
+    let page = feed.read_changes(FeedStart::After(position), 10).await.unwrap();
+    assert!(matches!(page.changes[0].event, FeedEvent::Reset(_)));
+}
