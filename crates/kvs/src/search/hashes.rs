@@ -149,16 +149,15 @@ impl Hashes {
         let records = self.read(schema, &dirty).await?;
         more |= records.len() < dirty.len();
         dirty.truncate(records.len());
-        let records = records.into_iter().flatten().collect();
         Ok(Some(News { records, last: dirty.to_bytes()?, more, ..News::default() }))
     }
 
-    /// Reads the dirty hashes as documents, up to the batch limits. A hash whose name isn't UTF-8 yields `None`.
+    /// Reads the dirty hashes as documents, up to the batch limits. A hash that can't be indexed has an empty document.
     async fn read(
         &self,
         schema: &HashSchema,
         dirty: &DirtyKeys,
-    ) -> Result<Vec<Option<(String, Option<String>)>>, SearchError> {
+    ) -> Result<Vec<(String, Option<String>)>, SearchError> {
         let names = dirty.iter().take(HASHES_MAX).map(|(_, mark)| Arc::from(&*mark.name.0));
         let names: Vec<Arc<[u8]>> = names.collect();
         let ask = |command: HashCommand| {
@@ -181,12 +180,15 @@ impl Hashes {
                 schema.document(values.collect(), lifetime.end_ms)
             });
             bytes += name.len() + record.as_ref().map_or(0, String::len);
-            let text = std::str::from_utf8(Database::split(name).1).ok();
-            if text.is_none() {
-                let name = name.escape_ascii();
-                tracing::warn!(%name, "skipped indexing a hash whose name is not UTF-8");
-            }
-            records.push(text.map(|name| (name.to_owned(), record)));
+            records.push(match std::str::from_utf8(Database::split(name).1) {
+                Ok(name) => (name.to_owned(), record),
+                Err(_) => {
+                    let name = name.escape_ascii();
+                    tracing::warn!(%name, "skipped indexing a hash whose name is not UTF-8");
+                    // The index counts it as skipped, under a key that stands for its name.
+                    (format!("\0kvs/binary/{name}"), record.map(|_| String::new()))
+                }
+            });
             if bytes > BYTES_MAX {
                 break;
             }

@@ -271,6 +271,7 @@ async fn non_utf8_names_do_not_block_indexing() {
     let schema = HashSchema::new([""]).with(Attribute::numeric("n"));
     let index = kvs.index_of_hashes("i", &schema).await.unwrap();
     assert_eq!(found(&index, "*").await, ["h:1"]);
+    assert_eq!(index.skipped().await.unwrap(), 2_500);
     // Only the subscription row is left.
     assert_eq!(change_log_rows(&kvs).await, 1);
 }
