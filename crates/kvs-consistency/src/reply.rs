@@ -111,9 +111,9 @@ impl Answer {
         Self(Repr::Value(output))
     }
 
-    /// Like [`failed`](Self::failed), but keeps the type of a [lasting refusal](WireError::lasting).
-    pub(crate) fn failed_lastingly(error: DbaError) -> Self {
-        Self(Repr::Bytes(encode_error(&WireError::lasting(error))))
+    /// Like [`failed`](Self::failed), but keeps the type of a [persistent refusal](WireError::of_refusal).
+    pub(crate) fn refused(error: DbaError) -> Self {
+        Self(Repr::Bytes(encode_error(&WireError::of_refusal(error))))
     }
 
     /// Returns the error of a node that has rejected the command because of its own state, such as a full disk.

@@ -130,7 +130,7 @@ pub(crate) enum WireError {
         problem: String,
     },
     Standby,
-    // Only `lasting` uses the following variants.
+    // Only `of_refusal` uses the following variants.
     DiskFull {
         path: String,
         free: u64,
@@ -242,7 +242,7 @@ impl From<&Failure> for WireError {
 
 impl WireError {
     /// Converts an error, and keeps the type of the refusals that a quick retry can't overcome.
-    pub(crate) fn lasting(error: DbaError) -> Self {
+    pub(crate) fn of_refusal(error: DbaError) -> Self {
         match error {
             DbaError::DiskFull { path, free, reserve } => {
                 Self::DiskFull { path: path.display().to_string(), free, reserve }
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn lasting_refusals_keep_their_type() {
+    fn persistent_refusals_keep_their_type() {
         for error in [
             DbaError::DiskFull { path: "data".into(), free: 1, reserve: 2 },
             DbaError::MemoryFull { used: 2, limit: 1 },
@@ -400,7 +400,7 @@ mod tests {
             DbaError::Restoring { reason: "r".into() },
         ] {
             let expected = format!("Dba({error:?})");
-            let bytes = binary::to_vec(&WireError::lasting(error)).unwrap();
+            let bytes = binary::to_vec(&WireError::of_refusal(error)).unwrap();
             let back: WireError = binary::from_bytes(&bytes).unwrap();
             assert_eq!(format!("{:?}", back.into_failure()), expected);
         }

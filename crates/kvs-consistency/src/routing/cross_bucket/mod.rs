@@ -143,7 +143,7 @@ impl CrossBucket {
             Ok(answer) => Ok(Raw(session::reply(answer, options.session.as_ref()))),
             Err(error) => match kvs_sharding::Failure::of_store(&error) {
                 Some(failure) => Err(failure),
-                None => Ok(Raw(Answer::failed_lastingly(error).into_bytes())),
+                None => Ok(Raw(Answer::refused(error).into_bytes())),
             },
         }
     }
@@ -161,7 +161,7 @@ impl CrossBucket {
         }
         // The coordinator replaces the name with that of an entity.
         let result = result.unwrap_or(Err(DbaError::Changed { name: String::new() }));
-        result.unwrap_or_else(Answer::failed_lastingly)
+        result.unwrap_or_else(Answer::refused)
     }
 }
 
