@@ -12,13 +12,11 @@ use crate::parse::date;
 pub const SKEW_MS_MAX: u64 = 60_000;
 
 /// A point in time: Unix milliseconds, `@` and Unix seconds, or any [date](date::parse) with an optional time of day. Without
-/// an offset, it is in UTC.
+/// an offset, it is in UTC. A number that looks like a date or another unit is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Time {
     /// `None` before 1970.
     ms: Option<u64>,
-    /// Set for a number that was probably not meant as milliseconds.
-    resembles: Option<Resembles>,
 }
 
 /// What else a number of milliseconds looks like.
@@ -35,7 +33,10 @@ impl Time {
     pub fn parse(text: &str, order: Option<DateOrder>) -> Result<Self, String> {
         let trimmed = text.trim();
         if let Ok(ms) = trimmed.parse() {
-            return Ok(Self { ms: Some(ms), resembles: Resembles::of(ms) });
+            return match Resembles::of(ms) {
+                Some(resembles) => Err(resembles.problem(ms)),
+                None => Ok(Self { ms: Some(ms) }),
+            };
         }
         let ms = match trimmed.strip_prefix('@') {
             Some(seconds) => seconds.parse::<i64>().ok().and_then(|it| it.checked_mul(1_000)),
@@ -45,7 +46,7 @@ impl Time {
                 .or_else(|| trimmed.parse().ok().map(Timestamp::as_millisecond)),
         };
         match ms {
-            Some(ms) => Ok(Self { ms: ms.try_into().ok(), resembles: None }),
+            Some(ms) => Ok(Self { ms: ms.try_into().ok() }),
             None if date::lacks_century(trimmed, order) => Err(format!(
                 "invalid time: the century of {trimmed:?} is ambiguous; write it as YYYY-MM-DD"
             )),
@@ -64,21 +65,6 @@ impl Time {
     pub fn unix_ms(self) -> Option<u64> {
         self.ms
     }
-
-    /// Explains how the time was read, if it is a number that looks like something other than milliseconds.
-    pub fn warning(self) -> Option<String> {
-        let ms = self.ms?;
-        let advice = match self.resembles? {
-            Resembles::Date => "a date; write that as YYYY-MM-DD".to_owned(),
-            Resembles::Seconds => format!("seconds; write those as @{ms}"),
-            Resembles::Microseconds => "microseconds; divide those by 1000".to_owned(),
-            Resembles::Nanoseconds => "nanoseconds; divide those by 1000000".to_owned(),
-        };
-        Some(format!(
-            "{ms} means {}, because a number is Unix milliseconds, not {advice}",
-            format(ms)
-        ))
-    }
 }
 
 impl FromStr for Time {
@@ -90,6 +76,19 @@ impl FromStr for Time {
 }
 
 impl Resembles {
+    fn problem(self, ms: u64) -> String {
+        let advice = match self {
+            Self::Date => "a date; write that as YYYY-MM-DD".to_owned(),
+            Self::Seconds => format!("seconds; write those as @{ms}"),
+            Self::Microseconds => "microseconds; divide those by 1000".to_owned(),
+            Self::Nanoseconds => "nanoseconds; divide those by 1000000".to_owned(),
+        };
+        format!(
+            "invalid time: {ms} would mean {}, because a number is Unix milliseconds, not {advice}",
+            format(ms)
+        )
+    }
+
     fn of(number: u64) -> Option<Self> {
         // The date in `2026`, `202605`, `20260530`, `202605301900` or `20260530190000`.
         let date = match number.checked_ilog10()? + 1 {
@@ -142,7 +141,7 @@ mod tests {
             "2026-05-30T21:00:00+02:00[Europe/Berlin]",
             "20260530T190000Z",
         ] {
-            assert_eq!(text.parse(), Ok(Time { ms: Some(KICK_OFF_MS), resembles: None }), "{text}");
+            assert_eq!(text.parse(), Ok(Time { ms: Some(KICK_OFF_MS) }), "{text}");
         }
         for (text, ms) in [
             ("1970-01-02", Some(86_400_000)),
@@ -166,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_is_milliseconds_with_a_warning_if_it_looks_like_something_else() {
+    fn a_number_is_milliseconds_unless_it_looks_like_something_else() {
         for (number, advice) in [
             (0, None),
             (1_500, None),
@@ -181,11 +180,11 @@ mod tests {
             (KICK_OFF_MS * 1_000, Some("not microseconds")),
             (KICK_OFF_MS * 1_000_000, Some("not nanoseconds")),
         ] {
-            let time: Time = number.to_string().parse().unwrap();
-            assert_eq!(time.unix_ms(), Some(number));
-            let is_right =
-                time.warning().map(|warning| advice.is_some_and(|it| warning.contains(it)));
-            assert_eq!(is_right, advice.map(|_| true), "{number}: {:?}", time.warning());
+            match (number.to_string().parse::<Time>(), advice) {
+                (Ok(time), None) => assert_eq!(time.unix_ms(), Some(number)),
+                (Err(problem), Some(advice)) => assert!(problem.contains(advice), "{problem}"),
+                (parsed, _) => panic!("{number}: {parsed:?}"),
+            }
         }
     }
 }

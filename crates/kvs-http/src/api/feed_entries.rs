@@ -36,11 +36,11 @@ async fn list(
 ) -> ApiResult<Json<FeedEntryPage>> {
     let (since, until) = (parameters.parse("since")?, parameters.parse("until")?);
     let (from, limit) = (parameters.parse("from")?, parameters.limit()?);
-    let (range, warning) = query::range(since, until, from, parameters.flag("oldest_first")?);
+    let range = query::range(since, until, from, parameters.flag("oldest_first")?);
     let size = |item: &FeedItem<Raw>| item.value.0.len();
     let query = |feed: Feed<Raw>| page(feed.items(range), limit, size);
     let ((items, next), renderer) = reader(&kvs, &feed).read(query).await?;
-    Ok(Json(renderer.page(items, next.map(|item| item.eid), warning)))
+    Ok(Json(renderer.page(items, next.map(|item| item.eid))))
 }
 
 /// Returns an entry. `K` is its ID or its key.

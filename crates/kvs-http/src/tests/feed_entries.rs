@@ -7,7 +7,6 @@ async fn entries_are_written_and_read_by_key_and_by_id() {
     let (_directory, at) = node().await;
     let (absent, present) = ("If-None-Match: *\r\n", "If-Match: *\r\n");
     let once = "Idempotency-Key: a\r\n";
-    let warning = r#""next":null,"warning":"20260530 means 1970-"#;
     for (method, url, headers, body, status, expected) in [
         ("post", "?key=a%2Fb&if_head=0", "", "one", 201, r#"{"eid":1}"#),
         ("post", "?key=a%2Fb&if_head=0", "", "two", 200, r#"{"eid":1,"exists":true}"#),
@@ -28,7 +27,7 @@ async fn entries_are_written_and_read_by_key_and_by_id() {
         ("get", "/entries?limit=1&oldest_first", "", "", 200, r#""value":"one"}],"next":2}"#),
         ("get", "/entries?since=2999-01-01", "", "", 200, r#"{"entries":[],"next":null}"#),
         ("get", "/entries?since=2999-01-01%2019:00", "", "", 200, r#"{"entries":[],"next":null}"#),
-        ("get", "/entries?until=20260530", "", "", 200, warning),
+        ("get", "/entries?until=20260530", "", "", 400, "not a date"),
         ("get", "/entries?until=today", "", "", 400, "invalid time"),
         ("put", "/retention", "", r#"{"max_len":1}"#, 400, "unknown field"),
         ("put", "/retention", "", r#"{"max_entries":0}"#, 400, ""),

@@ -73,10 +73,10 @@ async fn range(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    let (range, warning) = query::range(since, until, from, is_oldest_first);
+    let range = query::range(since, until, from, is_oldest_first);
     let page = |feed: Feed<Raw>| async move { feed.range(range, limit).await };
     let (page, renderer) = read(call, id, is_raw, page).await?;
-    call.reply.shared(&renderer.page(page.items, page.next, warning));
+    call.reply.shared(&renderer.page(page.items, page.next));
     Ok(())
 }
 

@@ -141,11 +141,12 @@ fn imports_and_ranges_read_times_alike() {
         let stored = store.run(["export", time, "--bare"]).done().json();
         assert_eq!(stored[0]["time_ms"], 1_590_865_200_000_u64, "{time}");
     }
-    for (time, warning) in [("1590865200", "not seconds"), ("20200530", "not a date")] {
-        assert_eq!(since(time).noted(warning).text(), "2\tnew\n1\told\n");
-        import(time).failed(1, warning);
+    for (time, problem) in
+        [("1590865200", "not seconds"), ("20200530", "not a date"), ("2020", "not a date")]
+    {
+        since(time).failed(2, problem);
+        import(time).failed(1, problem);
     }
-    import("2020").noted("not a date");
 }
 
 #[test]

@@ -50,10 +50,6 @@ pub struct FeedEntryPage {
     /// The `from` of the next page.
     #[cfg_attr(feature = "server", schema(required))]
     pub next: Option<u64>,
-    /// Present if `since` or `until` is a number that doesn't look like Unix milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "server", schema(nullable = false))]
-    pub warning: Option<String>,
 }
 
 /// The entry that was added or replaced.
@@ -148,14 +144,9 @@ impl Renderer {
     }
 
     /// Describes a page. `next` is the entry at which the next page starts.
-    pub fn page(
-        self,
-        items: Vec<FeedItem<Raw>>,
-        next: Option<Eid>,
-        warning: Option<String>,
-    ) -> FeedEntryPage {
+    pub fn page(self, items: Vec<FeedItem<Raw>>, next: Option<Eid>) -> FeedEntryPage {
         let entries = Lazy::new(items, move |item| self.item(item));
-        FeedEntryPage { entries, next: next.map(|eid| eid.0), warning }
+        FeedEntryPage { entries, next: next.map(|eid| eid.0) }
     }
 
     /// Returns the name and the fields of an event.

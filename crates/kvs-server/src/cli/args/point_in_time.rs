@@ -5,7 +5,6 @@ use std::str::FromStr;
 
 use clap::Args;
 use kvs::archive::shipping::{Selector, Until};
-use kvs_frontend::message;
 use kvs_frontend::parse::time::Time;
 use kvs_transfer::location::Location;
 
@@ -90,9 +89,8 @@ pub(crate) struct ReplayArgs {
 pub(crate) struct UntilArg(Option<Time>);
 
 impl UntilArg {
-    /// Returns the time, with the warning of [`resolve_time`].
-    pub(crate) fn resolve(self, is_json: bool) -> Until {
-        self.0.map_or(Until::Latest, |time| Until::Time(resolve_time(time, is_json)))
+    pub(crate) fn resolve(self) -> Until {
+        self.0.map_or(Until::Latest, |time| Until::Time(time.unix_ms().unwrap_or(0)))
     }
 }
 
@@ -108,12 +106,4 @@ impl FromStr for UntilArg {
             .map_err(|problem| format!("{problem}. For the newest data, use `latest`"))?;
         Ok(Self(Some(time)))
     }
-}
-
-/// Returns Unix milliseconds, and prints a warning if the argument was probably meant in another unit.
-pub(crate) fn resolve_time(time: Time, is_json: bool) -> u64 {
-    if let Some(warning) = time.warning() {
-        message::note(&warning, is_json);
-    }
-    time.unix_ms().unwrap_or(0)
 }

@@ -7,7 +7,6 @@ use kvs::{
     Kvs, Raw, Retention, Written,
 };
 use kvs_frontend::error::{Failure, Result};
-use kvs_frontend::message;
 use kvs_frontend::types::feed::reply::{self, Change, Event, FeedEntry, FeedValue, Renderer};
 use kvs_frontend::types::feed::{self, FeedHandle, query, without_metadata};
 use kvs_terminal::{Output, or_dash};
@@ -47,8 +46,7 @@ pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output)
             print_written(written.await?.ok_or_else(|| missing(&id, entry))?, out)
         }
         FeedCommand::All { id, from, limit, since, until, oldest_first, long } => {
-            let (range, warning) = query::range(since, until, from, oldest_first);
-            warning.iter().for_each(|warning| message::note(warning, out.is_json()));
+            let range = query::range(since, until, from, oldest_first);
             Reader::open(target, &id, out).await?.all(range, limit, long).await
         }
         FeedCommand::Watch { id, after } => {

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 use super::backup_status;
 use super::restore::precise;
 use super::ring::ClusterName;
+use crate::cli::args::point_in_time::UntilArg;
 use crate::cli::args::promote::PromoteArgs;
 use crate::cli::target::Target;
 
@@ -31,7 +32,7 @@ struct Report<'a> {
 
 pub(super) async fn run(args: PromoteArgs, target: &Target, out: &mut Output) -> Result {
     let is_json = out.is_json();
-    let until = args.until.map(|until| until.resolve(is_json));
+    let until = args.until.map(UntilArg::resolve);
     let mut options = match until {
         Some(Until::Latest) => vec!["LATEST".to_owned()],
         Some(Until::Time(ms)) => vec!["UNTIL".to_owned(), ms.to_string()],

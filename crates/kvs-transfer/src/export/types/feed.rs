@@ -3,7 +3,6 @@
 //! An export is restored with all of these. The rows of any other file are appended in file order.
 
 use std::collections::HashSet;
-use std::ops::Range;
 
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt};
@@ -24,10 +23,6 @@ use crate::export::values::Values;
 
 /// The fields of an exported entry.
 const FIELDS: [&str; 7] = ["eid", "time_ms", "key", "revision", "value", "value_base64", "version"];
-
-/// The numbers that are more likely seconds or dates such as 20260530 than times in 1970. A stored time can't be corrected,
-/// so an import refuses them.
-const EARLY_1970_MS: Range<u64> = 10_000_000..10_000_000_000;
 
 pub(super) struct Feeds;
 
@@ -94,7 +89,6 @@ impl DataType for Feeds {
             job.options.time.as_ref().map(|name| job.input.require(name, "time")).transpose()?;
         let (is_key_optional, date_order) =
             (job.options.key.is_empty(), job.options.read.date_order);
-        let (warning, added) = (None, 0);
         job.run(Append {
             feed,
             values,
@@ -104,8 +98,7 @@ impl DataType for Feeds {
             time,
             date_order,
             times,
-            warning,
-            added,
+            added: 0,
         })
         .await
     }
@@ -246,8 +239,6 @@ struct Append {
     time: Option<String>,
     date_order: Option<DateOrder>,
     times: Times,
-    /// The first warning about a time.
-    warning: Option<String>,
     /// The number of new entries so far.
     added: u64,
 }
@@ -316,7 +307,7 @@ impl Importer for Append {
         let trimmed = self.added.saturating_sub(self.feed.len().await?);
         let trimmed = (trimmed > 0)
             .then(|| format!("the feed's retention trimmed {trimmed} of the new entries"));
-        Ok(self.warning.take().into_iter().chain(trimmed).collect())
+        Ok(Vec::from_iter(trimmed))
     }
 
     fn is_repeatable(&self) -> bool {
@@ -337,10 +328,6 @@ impl Append {
     fn time_ms(&mut self, text: &str) -> Result<u64, String> {
         let time = Time::parse(text, self.date_order)?;
         let ms = time.unix_ms().ok_or("a feed has no times before 1970")?;
-        match time.warning() {
-            Some(warning) if EARLY_1970_MS.contains(&ms) => return Err(warning),
-            warning => self.warning = self.warning.take().or(warning),
-        }
         self.times.check(ms).map(|()| ms)
     }
 

@@ -6,12 +6,13 @@ use kvs::archive::shipping::{Change, ChangeFilter, ChangeKind, Repository, Until
 use kvs::{Database, ReserveGuard};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message;
+use kvs_frontend::parse::time::Time;
 use kvs_terminal::{Output, progress};
 use kvs_transfer::location::shipping_failure;
 use serde::Serialize;
 use tokio::sync::mpsc::unbounded_channel;
 
-use crate::cli::args::point_in_time::{ChangesArgs, resolve_time};
+use crate::cli::args::point_in_time::ChangesArgs;
 use crate::cli::commands::restore::precise;
 
 /// A change in JSON. A flush has no key, and one of all databases has no database.
@@ -24,7 +25,7 @@ struct ListedChange {
 }
 
 pub(crate) async fn run(args: ChangesArgs, database: Option<Database>, out: &mut Output) -> Result {
-    let filter = filter(&args, database, out.is_json())?;
+    let filter = filter(&args, database)?;
     let backup = &args.source.backup;
     let (s3, keys) = (backup.s3.options(), backup.keys.checked()?);
     let repository = super::open(&backup.location, &s3, keys, ReserveGuard::default())?;
@@ -82,9 +83,9 @@ async fn name_source(repository: &Repository, filter: &ChangeFilter, is_json: bo
     }
 }
 
-fn filter(args: &ChangesArgs, database: Option<Database>, is_json: bool) -> Result<ChangeFilter> {
-    let since_ms = args.since.map_or(0, |time| resolve_time(time, is_json));
-    let until_ms = match args.until.resolve(is_json) {
+fn filter(args: &ChangesArgs, database: Option<Database>) -> Result<ChangeFilter> {
+    let since_ms = args.since.and_then(Time::unix_ms).unwrap_or(0);
+    let until_ms = match args.until.resolve() {
         Until::Time(ms) => ms,
         Until::Latest => u64::MAX,
     };

@@ -97,7 +97,7 @@ async fn locate(
     until: UntilArg,
     is_json: bool,
 ) -> Result<RestorePoint> {
-    let until = until.resolve(is_json);
+    let until = until.resolve();
     let spinner = progress::spinner(is_json, "finding the base");
     let point = repository.locate(selector, until).await;
     drop(spinner);
