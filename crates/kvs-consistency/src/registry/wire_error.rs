@@ -130,7 +130,7 @@ pub(crate) enum WireError {
         problem: String,
     },
     Standby,
-    // Only `of_refusal` uses the following variants.
+    // Only `of_refusal` uses the next five variants.
     DiskFull {
         path: String,
         free: u64,
@@ -149,6 +149,7 @@ pub(crate) enum WireError {
     Restoring {
         reason: String,
     },
+    Fenced,
 }
 
 impl From<&Failure> for WireError {
@@ -190,6 +191,7 @@ impl From<&Failure> for WireError {
                 },
                 DbaError::Changed { name } => Self::Changed { name: name.clone() },
                 DbaError::Standby => Self::Standby,
+                DbaError::Fenced => Self::Fenced,
                 DbaError::Apart { name, other } => {
                     Self::Apart { name: name.clone(), other: other.clone() }
                 }
@@ -334,9 +336,7 @@ impl WireError {
             Self::WritesBlocked { by } => DbaError::WritesBlocked { by },
             Self::Restoring { reason } => DbaError::Restoring { reason },
             Self::Apart { name, other } => DbaError::Apart { name, other },
-            Self::Other { reason, .. } if reason == DbaError::Fenced.to_string() => {
-                DbaError::Fenced
-            }
+            Self::Fenced => DbaError::Fenced,
             Self::Other { reason, is_unknown, is_retryable } => {
                 let (operation, reason) = match reason.split_once(": ") {
                     Some((DATABASE_ACCESS, rest)) => (DATABASE_ACCESS, rest.to_owned()),
