@@ -86,7 +86,7 @@ def check_restart_job(objects: Object) -> None:
         return all((labels.get(key) == value) == (operator == "=") for key, operator, value in terms)
 
     labels = objects["StatefulSet"]["spec"]["template"]["metadata"]["labels"]
-    source = (DEPLOY.parent / "crates/kvs-core/src/internal.rs").read_text()
+    source = (DEPLOY.parent / "crates/kvs-core/src/internal/mod.rs").read_text()
     assert f"PROTOCOL: u16 = {labels['kvs/node-protocol']};" in source, "update the node protocol in Chart.yaml"
     assert not is_deleted(labels) and not is_deleted({}) and not is_deleted({"app.kubernetes.io/name": "other"})
     # The pods of 0.1.3 have no protocol label.

@@ -7,21 +7,23 @@ use kvs::{DbaError, Value};
 use super::glob;
 use super::users::{Right, User};
 
-/// Returns the parts of `erasure` that the user may write. Of a prefix, only patterns of the form `name` and `name*` select a part.
+/// Returns the parts of `erasure` that the user may write. They have only the user's own patterns.
 pub fn allowed_part(user: &User, erasure: &Erasure) -> Vec<Erasure> {
     let (database, name) = (erasure.database, erasure.name.as_slice());
     if !erasure.is_prefix {
-        return Vec::from_iter(user.may(Right::Write, database, name).then(|| erasure.clone()));
+        let may_write = user.may(Right::Write, database, name);
+        return Vec::from_iter(may_write.then(|| erasure.narrowed(name, false, None)));
     }
     let patterns = user.patterns(Right::Write).filter(|_| user.may_use(database));
     let parts = patterns.filter_map(|pattern| {
         let literal = glob::literal_prefix(pattern);
         match pattern.strip_prefix(literal)? {
-            b"*" if name.starts_with(literal) => Some(erasure.clone()),
-            rest @ (b"*" | b"") if literal.starts_with(name) => {
-                Some(erasure.narrowed(literal, !rest.is_empty()))
+            b"" => literal.starts_with(name).then(|| erasure.narrowed(literal, false, None)),
+            rest => {
+                let pattern = (rest != b"*").then_some(pattern);
+                let overlaps = name.starts_with(literal) || literal.starts_with(name);
+                overlaps.then(|| erasure.narrowed(name.max(literal), true, pattern))
             }
-            _ => None,
         }
     });
     parts.collect()
@@ -65,15 +67,21 @@ mod tests {
         let kvs = kvs::Kvs::memory();
         let user = User::with_rules("app", "on ~g/a/* ~g/b ~g/?/c %R~g/d/* ~other/* +@all");
         for (name, is_prefix, expected) in [
-            ("g/", true, "g/a/* g/b"),
-            ("g/a/1", true, "g/a/1*"),
+            ("g/", true, "g/a/* g/b g/*&g/?/c"),
+            ("g/a/1", true, "g/a/1* g/a/1*&g/?/c"),
             ("g/1/c", false, "g/1/c"),
             ("g/d/1", false, ""),
         ] {
             let erasure =
                 Erasure::new(kvs.entities(), name.as_bytes(), is_prefix, "ann").await.unwrap();
             let parts = allowed_part(&user, &erasure).into_iter().map(|it| {
-                format!("{}{}", it.name.escape_ascii(), if it.is_prefix { "*" } else { "" })
+                let pattern = it.pattern.map(|it| format!("&{}", it.escape_ascii()));
+                let pattern = pattern.unwrap_or_default();
+                format!(
+                    "{}{}{pattern}",
+                    it.name.escape_ascii(),
+                    if it.is_prefix { "*" } else { "" }
+                )
             });
             assert_eq!(Vec::from_iter(parts).join(" "), expected);
         }

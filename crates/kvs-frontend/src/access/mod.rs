@@ -5,7 +5,6 @@
 
 pub mod auth;
 pub mod erasures;
-pub mod glob;
 #[cfg(feature = "search")]
 mod indexes;
 mod listing;
@@ -20,6 +19,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::access::users::{Denied, Right, User};
 #[cfg(feature = "search")]
 pub use indexes::{check_index, check_index_source, readable_indexes};
+pub use kvs::internal::glob;
 #[cfg(feature = "search")]
 pub use kvs::search::index_in;
 pub use listing::{names, names_from, prefixes};

@@ -30,6 +30,7 @@ pub use kvs_consistency::internal::{
 pub use kvs_consistency::{KeyCommand, MovePhase, RedisSettings, WholeCommand};
 pub use kvs_core::RowRef;
 pub use kvs_core::internal::binary;
+pub use kvs_core::internal::glob;
 pub use kvs_core::internal::simulated::Safeguard;
 pub use kvs_core::internal::staging::{FENCED, FenceWait};
 pub use kvs_core::internal::{

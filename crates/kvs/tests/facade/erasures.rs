@@ -4,7 +4,8 @@ use std::path::Path;
 
 use kvs::archive::RestoreOptions;
 use kvs::board::{ClosingWithWinners, Cycle, Period, Rules};
-use kvs::{Database, Json, Kvs};
+use kvs::internal::Erasure;
+use kvs::{CallOptions, Database, Json, Kvs};
 
 async fn go_back(kvs: &Kvs, archive: &Path) {
     kvs.restore(archive, &RestoreOptions::default().replace(true), |_| {}).await.unwrap();
@@ -81,6 +82,19 @@ async fn a_cluster_never_shows_an_erased_member_during_a_restore() {
         assert_eq!(sizes(&kvs).await, [1, 1, 1, 1, 2]);
     }
     kvs.shutdown().await;
+}
+
+#[tokio::test]
+async fn an_erasure_is_repeated_only_on_the_keys_that_match_its_users_pattern() {
+    let (directory, kvs) = (tempfile::tempdir().unwrap(), Kvs::memory());
+    let archive = directory.path().join("a.zip");
+    play(&kvs).await;
+    kvs.save(&archive, |_| {}).await.unwrap();
+    let erasure = Erasure::new(kvs.entities(), b"", true, "7").await.unwrap();
+    let log = [erasure.narrowed(b"", true, Some(b"*/zset"))];
+    Erasure::record(kvs.entities(), &log, &CallOptions::default()).await.unwrap();
+    go_back(&kvs, &archive).await;
+    assert_eq!(sizes(&kvs).await, [2, 2, 2, 1, 2]);
 }
 
 #[tokio::test]

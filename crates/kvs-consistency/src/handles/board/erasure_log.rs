@@ -30,6 +30,8 @@ pub struct Erasure {
     pub name: Vec<u8>,
     /// Whether `name` is a prefix.
     pub is_prefix: bool,
+    /// A glob pattern that the keys must match too, because the user could write no others.
+    pub pattern: Option<Vec<u8>>,
     /// Random. The entries of a log share it, so that a restore needn't hash each member once for each erasure.
     pub(super) salt: Hash,
     pub(super) hash: Hash,
@@ -54,13 +56,18 @@ impl Erasure {
             None => random.fill(&mut salt),
         }
         let (id, hash) = (random.next_u64(), hash(&salt, member.as_bytes()));
-        Ok(Self { id, database, name: name.to_vec(), is_prefix, salt, hash })
+        Ok(Self { id, database, name: name.to_vec(), is_prefix, pattern: None, salt, hash })
     }
 
-    /// Returns this erasure for fewer keys.
+    /// Returns the erasure of the same member from other keys.
     #[must_use]
-    pub fn narrowed(&self, name: &[u8], is_prefix: bool) -> Self {
-        Self { name: name.to_vec(), is_prefix, ..self.clone() }
+    pub fn narrowed(&self, name: &[u8], is_prefix: bool, pattern: Option<&[u8]>) -> Self {
+        Self {
+            name: name.to_vec(),
+            is_prefix,
+            pattern: pattern.map(<[u8]>::to_vec),
+            ..self.clone()
+        }
     }
 
     /// Adds `erasures` to the log. Call this after the erasing, because a backup that has an entry is taken to lack its member.
@@ -139,9 +146,16 @@ mod tests {
     fn the_format_is_frozen() {
         let (database, salt) = (Database::new(3).unwrap(), [9; 16]);
         let hash = hash(&salt, b"ann");
-        let erasure =
-            Erasure { id: 7, database, name: b"g/".to_vec(), is_prefix: true, salt, hash };
-        let bytes = [&[1, 1, 7, 3, 2, b'g', b'/', 1][..], &salt, &hash].concat();
+        let erasure = Erasure {
+            id: 7,
+            database,
+            name: b"g/".to_vec(),
+            is_prefix: true,
+            pattern: Some(b"*".to_vec()),
+            salt,
+            hash,
+        };
+        let bytes = [&[1, 1, 7, 3, 2, b'g', b'/', 1, 1, 1, b'*'][..], &salt, &hash].concat();
         assert_eq!(erasure.to_bytes().unwrap(), bytes);
         assert_eq!(Erasure::from_bytes(&bytes).unwrap(), erasure);
         assert_eq!(hash[..], blake3::hash(&[&salt[..], b"ann"].concat()).as_bytes()[..16]);

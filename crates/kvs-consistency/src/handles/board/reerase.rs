@@ -7,6 +7,7 @@ use kvs_collections::zset::ZSetCommand;
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::EntityName;
 use kvs_core::entity::operation::Operation;
+use kvs_core::internal::glob;
 use kvs_core::{BoxStream, CallOptions, Database};
 use kvs_feed::FeedCommand;
 use kvs_sort::board::{BoardError, TYPE};
@@ -22,10 +23,13 @@ const CONCURRENCY: usize = 16;
 /// The hashes of erased members, by salt.
 type Hashes = BTreeMap<Hash, BTreeSet<Hash>>;
 
+/// Those hashes, by the pattern that a key must match.
+type ByPattern = BTreeMap<Option<Vec<u8>>, Hashes>;
+
 /// The erasures that a backup lacks.
 pub struct PendingErasures {
     /// By database, name, and whether that is a prefix.
-    by_name: BTreeMap<(Database, Vec<u8>, bool), Hashes>,
+    by_name: BTreeMap<(Database, Vec<u8>, bool), ByPattern>,
     /// The lengths of the prefixes.
     lengths: BTreeSet<usize>,
 }
@@ -33,11 +37,11 @@ pub struct PendingErasures {
 impl PendingErasures {
     /// Indexes `erasures` by their keys.
     pub fn new(erasures: impl IntoIterator<Item = Erasure>) -> Self {
-        let (mut by_name, mut lengths) = (BTreeMap::<_, Hashes>::new(), BTreeSet::new());
-        for Erasure { database, name, is_prefix, salt, hash, .. } in erasures {
+        let (mut by_name, mut lengths) = (BTreeMap::<_, ByPattern>::new(), BTreeSet::new());
+        for Erasure { database, name, is_prefix, pattern, salt, hash, .. } in erasures {
             lengths.extend(is_prefix.then_some(name.len()));
             let hashes = by_name.entry((database, name, is_prefix)).or_default();
-            hashes.entry(salt).or_default().insert(hash);
+            hashes.entry(pattern).or_default().entry(salt).or_default().insert(hash);
         }
         Self { by_name, lengths }
     }
@@ -60,6 +64,9 @@ impl PendingErasures {
         let names = prefixes.chain([(key, false)]);
         names
             .filter_map(|(name, is_prefix)| self.by_name.get(&(database, name.to_vec(), is_prefix)))
+            .flatten()
+            .filter(|(pattern, _)| pattern.as_ref().is_none_or(|it| glob::matches(it, key, false)))
+            .map(|(_, hashes)| hashes)
             .collect()
     }
 

@@ -1,5 +1,7 @@
 //! What only the other crates of kvs use. It may change in any release.
 
+pub mod glob;
+
 pub use crate::entity::names::{IMPORT_PREFIX, partition_names};
 pub use crate::entity::ranks::{RankedRows, SortedRanking};
 pub use crate::entity::recent_builds::RecentBuilds;
