@@ -38,7 +38,9 @@ pub(crate) struct AppState {
     /// The directory of backup archives.
     pub(super) archives: Arc<Path>,
     /// The destination of scheduled backups, unless that is a command.
-    pub(super) backups: Option<Arc<(Location, S3Options, Option<KeyFile>)>>,
+    pub(super) backups: Option<Arc<(Location, S3Options)>>,
+    /// Encrypts the archives of save jobs, and decrypts those of load jobs.
+    pub(super) backup_keys: Option<KeyFile>,
     pub(super) budget: MemoryBudget,
     pub(super) responses: Responses,
     /// A permit for each [transfer](super::transfer).
@@ -70,6 +72,7 @@ impl AppState {
             jobs: Jobs::new(),
             archives: archives.into(),
             backups: None,
+            backup_keys: None,
             budget: MemoryBudget::default(),
             responses: Responses::default(),
             transfers: Arc::new(Semaphore::new(transfers_max())),

@@ -1,15 +1,18 @@
 //! Background jobs. One runs at a time, and it continues after the client that started it disconnects.
 
 use std::collections::VecDeque;
-use std::path::PathBuf;
+use std::future::ready;
+use std::path::Path;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
 use futures_util::future::BoxFuture;
 use kvs::Kvs;
-use kvs::archive::{Progress, RestoreOptions, RestoredUsers};
+use kvs::archive::{ArchiveError, Progress, RestoreOptions, RestoredUsers};
 use kvs::env::{Background, Env};
 use kvs_frontend::access::users::Users;
+use kvs_frontend::error::Failure;
+use kvs_transfer::location::{KeyFile, LocalArchive, Location, Payload, S3Options, local};
 use parking_lot::Mutex;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -188,17 +191,48 @@ impl Jobs {
     }
 }
 
-/// Runs a load job: restores the archive at `path`, and applies its Redis settings on all nodes and its users on this one.
+/// Runs a save job. With a key, the archive is completed in a temporary file, and then encrypted to `path`.
+pub(super) async fn save(
+    kvs: &Kvs,
+    path: &Path,
+    keys: Option<&KeyFile>,
+    is_online: bool,
+    report: &ProgressReporter,
+) -> Result<(), Failure> {
+    let location = Location::Path(path.to_owned());
+    let staged = keys.map(|_| LocalArchive::temporary(&location)).transpose()?.map(|it| it.1);
+    let file = staged.as_ref().map_or(path, LocalArchive::path).to_owned();
+    let progress = |progress| report.progress(progress);
+    let saved = match is_online {
+        true => kvs.save_online(file, progress).await.map(drop),
+        false => kvs.save(file, progress).await.map(drop),
+    };
+    let Some(staged) = staged else { return Ok(saved?) };
+    // An incomplete archive is still stored.
+    if matches!(saved, Ok(()) | Err(kvs::Error::Archive(ArchiveError::Incomplete { .. }))) {
+        let failed = |source| Failure::input(format!("cannot write {location}"), source);
+        let archive = Payload::open(staged.path(), keys).await.map_err(failed)?;
+        let reserve = kvs.reserve_guard().await?;
+        local::write(archive, Some(path.to_owned()), reserve).await.map_err(failed)?;
+    }
+    saved.map_err(|error| staged.explain(error))
+}
+
+/// Runs a load job: restores the archive at `location`, and applies its Redis settings on all nodes and its users on this one.
 pub(super) async fn load(
     kvs: &Kvs,
     users: &Users,
-    path: PathBuf,
+    (location, s3, keys): (Location, S3Options, Option<KeyFile>),
     options: &RestoreOptions,
     report: ProgressReporter,
-) -> kvs::Result<()> {
+) -> Result<(), Failure> {
+    let reserve = kvs.reserve_guard().await?;
+    let local = location.fetch(&s3, ready(reserve)).await?;
+    let local = local.decrypt(keys.as_ref(), ready(reserve)).await?;
     let reporter = report.clone();
     let progress = move |progress| reporter.progress(progress);
-    let restored = kvs.restore_with_report(path, options, progress).await?;
+    let restored = kvs.restore_with_report(local.path().to_owned(), options, progress).await;
+    let restored = restored.map_err(|error| local.explain(error))?;
     if restored.users.is_some() {
         users.reload(kvs).await;
     }

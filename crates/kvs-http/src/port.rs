@@ -88,25 +88,27 @@ pub async fn serve(
     let shared = Shared::new(security, &[address], None).await?;
     let tasks = [shared.follow_users(&kvs).await?, shared.run_diagnostics(&kvs)];
     shared.node.set_member(Member::without_schedule(kvs.clone()));
-    let mut listening = serve_shared(address, &shared, options, None)?;
+    let mut listening = serve_shared(address, &shared, options, None, None)?;
     listening.serve_peers(&kvs);
     listening.tasks.extend(tasks);
     Ok(listening)
 }
 
 /// Like [`serve`], but shares its state with a Redis port. It reports that the node is starting until `shared` has a store.
-/// The console lists the archives in `backups`.
+/// The console lists the archives in `backups`. Jobs encrypt and decrypt archives with `backup_keys`.
 #[doc(hidden)]
 pub fn serve_shared(
     address: SocketAddr,
     shared: &Shared,
     options: Options,
-    backups: Option<(Location, S3Options, Option<KeyFile>)>,
+    backups: Option<(Location, S3Options)>,
+    backup_keys: Option<KeyFile>,
 ) -> Result<Listening, ServeError> {
     ServeError::ensure(options.max_connections > 0, "max_connections", "must be at least 1")?;
     let streams_max = share_of_open_files("event streams", options.max_streams, 5);
     let app = AppState {
         backups: backups.map(Arc::new),
+        backup_keys,
         id_window: id_window(options.id_window)?,
         diagnostics: shared.diagnostics.clone(),
         command_line: shared.command_line.clone(),

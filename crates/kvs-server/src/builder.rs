@@ -130,10 +130,10 @@ impl<Store> Builder<Store> {
         let users_dir = options.users_dir.as_deref();
         let shared = Shared::new(options.security.clone(), &addresses, users_dir).await?;
         let open = |address| {
-            let backups = options.backups.as_ref().and_then(|schedule| {
-                schedule.directory().map(|(location, s3)| (location, s3, schedule.keys.clone()))
-            });
-            kvs_http::serve_shared(address, &shared, options.http.clone(), backups)
+            let backups = options.backups.as_ref().and_then(BackupSchedule::directory);
+            let keys = options.backups.as_ref().and_then(|it| it.keys.clone());
+            let keys = keys.or_else(|| options.standby.as_ref()?.keys.clone());
+            kvs_http::serve_shared(address, &shared, options.http.clone(), backups, keys)
         };
         let http = options.http_address.map(open).transpose()?;
         Ok(Starting { options, shared, http })

@@ -7,13 +7,16 @@ use axum::http::StatusCode;
 use kvs::Database;
 use kvs::archive::RestoreOptions;
 use kvs::env::{blocking, private};
+use kvs_frontend::error::Failure;
+use kvs_frontend::message::one_line;
+use kvs_transfer::location::{Location, S3Options};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::archives;
 use crate::app::App;
 use crate::archive_dir::{UNWRITABLE, location_warning, path};
-use crate::jobs::{Job, JobKind, load};
+use crate::jobs::{Job, JobKind, load, save};
 use crate::request::{JsonBody, Path as InPath, Store};
 use crate::response::{Accepted, ApiError, ApiResult, Json};
 use crate::route::{Needs, Route};
@@ -117,7 +120,7 @@ async fn start(
             r#"an archive of this name exists; choose another name, or add "replace": true"#;
         return Err(ApiError::new(StatusCode::CONFLICT, exists));
     }
-    let users = app.users.clone();
+    let (users, keys) = (app.users.clone(), app.backup_keys.clone());
     let job = app.jobs.start(job, archive, move |report| {
         Box::pin(async move {
             let done = match (job, path) {
@@ -125,11 +128,7 @@ async fn start(
                     let dir = path.parent().map(Path::to_owned).unwrap_or_default();
                     let made = blocking(move || private::create_dir_all(&dir)).await;
                     made.map_err(|error| format!("{UNWRITABLE} ({error})"))?;
-                    let progress = |progress| report.progress(progress);
-                    let saved = match online {
-                        true => kvs.save_online(path.clone(), progress).await.map(drop),
-                        false => kvs.save(path.clone(), progress).await.map(drop),
-                    };
+                    let saved = save(&kvs, &path, keys.as_ref(), online, &report).await;
                     if saved.is_ok() {
                         report.warning(blocking(move || location_warning(&path)).await);
                     }
@@ -137,11 +136,12 @@ async fn start(
                 }
                 (JobKind::Load, Some(path)) => {
                     let kvs = kvs.database(db.unwrap_or_default());
-                    load(&kvs, &users, path, &options, report).await
+                    let source = (Location::Path(path), S3Options::default(), keys);
+                    load(&kvs, &users, source, &options, report).await
                 }
-                _ => kvs.compact().await,
+                _ => kvs.compact().await.map_err(Failure::from),
             };
-            done.map_err(|error| error.to_string())
+            done.map_err(|error| one_line(&error))
         })
     })?;
     Ok(Accepted(job))

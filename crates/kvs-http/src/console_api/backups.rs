@@ -1,7 +1,6 @@
 //! The archives at the destination of scheduled backups: an S3 prefix or a directory. A request can name no other location.
 
 use std::cmp::Reverse;
-use std::future::ready;
 use std::io::ErrorKind;
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use kvs::archive::RestoreOptions;
 use kvs_frontend::error::Failure;
 use kvs_frontend::message::one_line;
 use kvs_transfer::location::name::BackupName;
-use kvs_transfer::location::{Entry, KeyFile, Location, S3Options};
+use kvs_transfer::location::{Entry, Location, S3Options};
 use serde::Serialize;
 use tokio::time::timeout;
 use utoipa::ToSchema;
@@ -52,13 +51,13 @@ fn describe(Entry { name, size, modified_ms }: Entry) -> StoredBackup {
     StoredBackup { name, size, time_ms: started_ms.unwrap_or(modified_ms), cluster_id }
 }
 
-fn destination(app: &App) -> ApiResult<(Location, S3Options, Option<KeyFile>)> {
+fn destination(app: &App) -> ApiResult<(Location, S3Options)> {
     let missing = "this node has no scheduled backups to S3 or to a directory; see --backup-to";
     app.backups.as_deref().cloned().ok_or_else(|| ApiError::not_found(missing))
 }
 
 pub(super) async fn list(State(app): State<App>) -> ApiResult<Json<StoredBackups>> {
-    let (location, s3, _) = destination(&app)?;
+    let (location, s3) = destination(&app)?;
     let Ok(listed) = timeout(LIST_TIMEOUT, location.list(&s3)).await else {
         let problem = format!("cannot list {location}: no response within {LIST_TIMEOUT:?}");
         return Err(ApiError::new(StatusCode::GATEWAY_TIMEOUT, problem));
@@ -93,19 +92,14 @@ pub(super) async fn load(
         return Err(ApiError::bad_request("choose either `replace` or `merge`"));
     }
     let options = RestoreOptions::default().replace(replace).merge(merge);
-    let (location, s3, keys) = destination(&app)?;
+    let ((location, s3), keys) = (destination(&app)?, app.backup_keys.clone());
     // Rejects a name that would leave the destination.
     path(&app.archives, &name)?;
     let (location, users) = (location.join(&name), app.users.clone());
-    let reserve = kvs.reserve_guard().await?;
     let job = app.jobs.start(JobKind::Load, Some(name), move |report| {
         Box::pin(async move {
-            let fetched = location.fetch(&s3, ready(reserve)).await;
-            let local = fetched.map_err(|error| one_line(&error))?;
-            let decrypted = local.decrypt(keys.as_ref(), ready(reserve)).await;
-            let local = decrypted.map_err(|error| one_line(&error))?;
-            let loaded = jobs::load(&kvs, &users, local.path().to_owned(), &options, report).await;
-            loaded.map_err(|error| one_line(&local.explain(error)))
+            let loaded = jobs::load(&kvs, &users, (location, s3, keys), &options, report).await;
+            loaded.map_err(|error| one_line(&error))
         })
     })?;
     Ok(Accepted(job))

@@ -105,6 +105,23 @@ fn a_command_gets_an_encrypted_archive() {
 }
 
 #[test]
+fn a_job_encrypts_its_archive_and_loads_it_again() {
+    let directory = TempDir::new().unwrap();
+    let (key, archives) = (keygen(&directory, "key"), directory.path().join("archives"));
+    let flags = ["--backup-to", "pipe:cat", KEY, &key, "--archive-dir", archives.to_str().unwrap()];
+    let node = Node::started(&[&["--buckets", "8"], &flags[..]].concat());
+    node.run(&["put", "greeting", "hello"]);
+    node.request("POST /v1/jobs", "", r#"{"job":"save","archive":"a.zip"}"#);
+    node.wait_for_http("/v1/jobs/1", r#""state":"done""#);
+    assert!(is_encrypted(&archives.join("a.zip")));
+
+    node.run(&["delete", "greeting"]);
+    node.request("POST /v1/jobs", "", r#"{"job":"load","archive":"a.zip","merge":true}"#);
+    node.wait_for_http("/v1/jobs/2", r#""state":"done""#);
+    assert_eq!(node.run(&["get", "greeting"]).trim(), "hello");
+}
+
+#[test]
 fn a_continuous_backup_is_followed_and_restored_across_a_rotation() {
     let (backups, directory) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let to = backups.path().to_str().unwrap();

@@ -72,7 +72,7 @@ pub(super) async fn read_pipe(fifo: Option<PathBuf>, mut file: File) -> io::Resu
 
 /// Copies `archive` to a file or a FIFO, or to stdout for `None`. Missing directories are created. A file is
 /// read back before it replaces another.
-pub(super) async fn write(
+pub async fn write(
     archive: Payload,
     target: Option<PathBuf>,
     reserve: ReserveGuard,
