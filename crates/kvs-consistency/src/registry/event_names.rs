@@ -200,8 +200,10 @@ fn board(command: &BoardCommand) -> Option<&'static str> {
         BoardCommand::Alter(_) | BoardCommand::AlterLeague(_) | BoardCommand::AlterWinners(_) => {
             "d:board.alter"
         }
-        BoardCommand::SetData { .. } => "d:board.setdata",
-        BoardCommand::Erase { .. } => "d:board.erase",
+        BoardCommand::SetData { .. } | BoardCommand::Resume { data: Some(_), .. } => {
+            "d:board.setdata"
+        }
+        BoardCommand::Erase { .. } | BoardCommand::Resume { data: None, .. } => "d:board.erase",
         BoardCommand::SetTiers { .. } => "d:board.settier",
         BoardCommand::SwapEntries { .. } | BoardCommand::SwapClosedEntries { .. } => {
             "d:board.replace"

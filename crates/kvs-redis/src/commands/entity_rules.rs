@@ -242,7 +242,9 @@ fn of_board(command: &BoardCommand) -> Option<&'static str> {
         },
         BoardCommand::SubmitBest { .. } => "BOARD.BEST",
         BoardCommand::Correct { .. } => "BOARD.CORRECT",
-        BoardCommand::SetData { .. } => "BOARD.SETDATA",
+        BoardCommand::SetData { .. } | BoardCommand::Resume { data: Some(_), .. } => {
+            "BOARD.SETDATA"
+        }
         BoardCommand::SetTiers { .. } => "BOARD.SETTIER",
         BoardCommand::Alter(_) | BoardCommand::AlterLeague(_) | BoardCommand::AlterWinners(_) => {
             "BOARD.ALTER"
@@ -250,7 +252,7 @@ fn of_board(command: &BoardCommand) -> Option<&'static str> {
         BoardCommand::CloseSeason { .. } => "BOARD.CLOSE",
         BoardCommand::Rewind { .. } => "BOARD.REWIND",
         BoardCommand::Remove { .. } => "BOARD.REMOVE",
-        BoardCommand::Erase { .. } => "BOARD.ERASE",
+        BoardCommand::Erase { .. } | BoardCommand::Resume { data: None, .. } => "BOARD.ERASE",
         BoardCommand::Clear { .. } => "BOARD.CLEAR",
         _ => return None,
     })

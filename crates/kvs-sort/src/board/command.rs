@@ -153,15 +153,11 @@ pub enum BoardCommand {
         member: OrderedBytes,
         /// The new data.
         data: Vec<u8>,
-        /// The [`next`](super::Found::next) of the previous step.
-        from: Option<Period>,
     },
     /// Removes a member from all periods. Returns a plain [`Found`](super::Found).
     Erase {
         /// The member.
         member: OrderedBytes,
-        /// The [`next`](super::Found::next) of the previous step.
-        from: Option<Period>,
     },
     /// Lists the periods in which a member has an entry. Returns a plain [`Found`](super::Found).
     Find {
@@ -230,6 +226,15 @@ pub enum BoardCommand {
     Earlier {
         /// The period to continue after.
         before: Period,
+    },
+    /// Continues a `SetData` or an `Erase`. Returns a plain [`Found`](super::Found).
+    Resume {
+        /// The member.
+        member: OrderedBytes,
+        /// The new data, or `None` to erase the member.
+        data: Option<Vec<u8>>,
+        /// The [`next`](super::Found::next) of the previous step.
+        from: Period,
     },
 }
 
@@ -305,12 +310,14 @@ impl BoardCommand {
             }
             Self::Alter(alteration) => Output::new(board.alter(alteration).await?),
             Self::Trim => Output::new(board.trim().await?),
-            Self::SetData { period, member, data, from } => {
-                Output::new(board.set_data(period, &member.0, data, from).await?)
+            Self::SetData { period, member, data } => {
+                Output::new(board.set_data(period, &member.0, data, None).await?)
             }
-            Self::Erase { member, from } => {
-                Output::new(Box::pin(board.erase(&member.0, from)).await?)
-            }
+            Self::Erase { member } => Output::new(Box::pin(board.erase(&member.0, None)).await?),
+            Self::Resume { member, data, from } => Output::new(match data {
+                Some(data) => board.set_data(None, &member.0, data, Some(from)).await?,
+                None => Box::pin(board.erase(&member.0, Some(from))).await?,
+            }),
             Self::Find { member, from } => Output::new(board.find(&member.0, from).await?),
             Self::Earlier { before } => Output::new(board.earlier(before).await?),
             Self::Remove { period, member } => written(board.remove(period, &member.0).await)?,
@@ -492,7 +499,9 @@ impl Operation for BoardCommand {
                     "a change to the league needs `AlterLeague`, and one to the winners `AlterWinners`",
                 ));
             }
-            Self::SetData { data, .. } => at_most(DATA_LENGTH, data.len(), DATA_BYTES_MAX)?,
+            Self::SetData { data, .. } | Self::Resume { data: Some(data), .. } => {
+                at_most(DATA_LENGTH, data.len(), DATA_BYTES_MAX)?
+            }
             Self::Read { query, .. } => query.check().map(drop)?,
             Self::ReadAll { queries, .. } => {
                 let entries =

@@ -87,11 +87,8 @@ fn corrections_and_leagues_have_a_stable_encoding() {
         ),
         (BoardCommand::Alter(Alteration::default().keep(5).limit(None)), &[17, 1, 5, 1, 0]),
         (BoardCommand::Trim, &[18]),
-        (
-            BoardCommand::SetData { period, member: member(), data: vec![7], from: None },
-            &[19, 0, 1, 9, 1, 7, 0],
-        ),
-        (BoardCommand::Erase { member: member(), from: None }, &[20, 1, 9, 0]),
+        (BoardCommand::SetData { period, member: member(), data: vec![7] }, &[19, 0, 1, 9, 1, 7]),
+        (BoardCommand::Erase { member: member() }, &[20, 1, 9]),
         (BoardCommand::Find { member: member(), from: None }, &[21, 1, 9, 0]),
         (BoardCommand::Describe { is_after_roll }, &[22, 1]),
         (

@@ -72,7 +72,6 @@ where
             period: self.period,
             member: OrderedBytes::new(member)?,
             data: data.into(),
-            from: None,
         };
         let first = self.run(step.clone()).await?;
         self.remaining_steps(&step, first).await
@@ -92,7 +91,7 @@ where
             return Err(self.refused(BoardRefusal::Invalid { problem: problem.to_owned() }));
         }
         let member = OrderedBytes::new(member)?;
-        let step = BoardCommand::Erase { member: member.clone(), from: None };
+        let step = BoardCommand::Erase { member: member.clone() };
         let first = self.run(step.clone()).await?;
         let periods = self.remaining_steps(&step, first).await?;
         let recorded = Box::pin(self.record_erasure(&member)).await;
@@ -133,15 +132,18 @@ where
         step: &BoardCommand,
         mut found: Found,
     ) -> Result<Vec<Period>> {
-        while found.next.is_some() {
-            let mut step = step.clone();
+        while let Some(from) = found.next {
             let is_write = !matches!(step, BoardCommand::Find { .. });
-            if let BoardCommand::SetData { from, .. }
-            | BoardCommand::Erase { from, .. }
-            | BoardCommand::Find { from, .. } = &mut step
-            {
-                *from = found.next;
-            }
+            let step = match step.clone() {
+                BoardCommand::SetData { member, data, .. } => {
+                    BoardCommand::Resume { member, data: Some(data), from }
+                }
+                BoardCommand::Erase { member } => BoardCommand::Resume { member, data: None, from },
+                BoardCommand::Find { member, .. } => {
+                    BoardCommand::Find { member, from: Some(from) }
+                }
+                _ => break,
+            };
             let next = self.without_command().run::<Found>(step).await;
             let next = next.map_err(|error| if is_write { error.partly_done() } else { error })?;
             for period in next.periods {

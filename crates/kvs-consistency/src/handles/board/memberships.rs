@@ -132,7 +132,7 @@ where
         let members = vec![Bytes(text.into())];
         let commands = match erases {
             true => (
-                BoardCommand::Erase { member: member.clone(), from: None },
+                BoardCommand::Erase { member: member.clone() },
                 LeaderboardCommand::Erase { member },
                 ZSetCommand::Remove { members },
             ),
