@@ -4,14 +4,13 @@ use std::fmt::Display;
 
 use serde_json::{Map, Number, Value};
 
-use crate::columns::{list_warning, number, visit};
+use crate::columns::{number, visit};
 
 /// Fields of an index, and what each of them needs for a record to be in the index.
 pub struct Indexed {
     /// The index, as named in a note.
     name: String,
     fields: Vec<(String, Needs)>,
-    covers_lists: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -29,11 +28,11 @@ enum Needs {
 }
 
 impl Indexed {
-    /// Describes a table's index. An outdated index covers lists only if the table is typed.
-    pub fn of_table(fields: &[String], covers_lists: bool) -> Self {
+    /// Describes a table's index.
+    pub fn of_table(fields: &[String]) -> Self {
         let name = format!("the index on {}", fields.join(","));
         let fields = fields.iter().map(|field| (field.clone(), Needs::Value)).collect();
-        Self { name, fields, covers_lists }
+        Self { name, fields }
     }
 
     /// Describes a search index.
@@ -45,7 +44,7 @@ impl Indexed {
             _ => Needs::Nothing,
         };
         let fields = fields.names().map(|field| (field.to_owned(), needs(field))).collect();
-        Self { name: format!("the search index {name:?}"), fields, covers_lists: true }
+        Self { name: format!("the search index {name:?}"), fields }
     }
 
     /// Returns the fields that support range queries.
@@ -84,7 +83,7 @@ struct Gaps<'a> {
     /// For each field, whether some record has a value.
     is_seen: Vec<bool>,
     left_out: usize,
-    /// Why the first record is left out, unless a list leaves one out.
+    /// Why the first record is left out.
     reason: Option<String>,
 }
 
@@ -115,10 +114,6 @@ impl<'a> Coverage<'a> {
                     fits &= needs.accepts(value);
                 });
                 *is_seen |= has_value;
-                if !index.covers_lists && has_value && list_warning::is_inside_list(record, field) {
-                    is_covered = false;
-                    *reason = Some(list_warning::message(field));
-                }
                 let lacks = match needs {
                     Needs::Value if !has_value => "value",
                     Needs::Number if !fits => "number",

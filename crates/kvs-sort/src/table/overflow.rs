@@ -59,6 +59,11 @@ impl<'a> Overflow<'a> {
         Some(Self { state, index, keys })
     }
 
+    /// Reads all records of the table instead, as if none had index rows.
+    pub(super) fn all(rows: &'a Rows, state: &'a State, index: &'a Index) -> Self {
+        Self { state, index, keys: Suffixes::new(rows, state.records()) }
+    }
+
     /// Returns the key and the terms of the next record.
     pub(super) async fn next(&mut self) -> Result<Option<(TableKey, Terms)>> {
         let Some(key) = self.keys.next().await? else { return Ok(None) };

@@ -14,6 +14,9 @@ use super::state::{Index, Stage, State, precision};
 use super::term::{self, Precision};
 use super::{Table, TableError};
 
+/// The most records that a query reads instead of an outdated index that may lack some.
+const SCANNED_RECORDS_MAX: u64 = 10_000;
+
 /// A query on an index.
 struct IndexQuery<'a> {
     state: &'a State,
@@ -25,6 +28,8 @@ struct IndexQuery<'a> {
     precision: Precision,
     /// Whether the query scans more rows than it matches, because the index rounds long integers.
     is_approximate: bool,
+    /// Whether the query reads all records, because the index leaves out those whose nested field is inside a list.
+    is_scan: bool,
 }
 
 impl IndexQuery<'_> {
@@ -84,7 +89,7 @@ impl Table {
     ///
     /// # Errors
     /// [`NoIndex`](TableError::NoIndex) if the index doesn't exist, and [`Building`](TableError::Building) if it is
-    /// incomplete.
+    /// incomplete. [`Declaration`](TableError::Declaration) if a large table needs an outdated index to be added again.
     pub async fn find(&self, find: &Find) -> Result<FoundRecords, TableError> {
         self.select(find, false).await
     }
@@ -100,7 +105,17 @@ impl Table {
         let Some(index) = self.index(&state, find)? else {
             return Ok(self.select_by_key(&state, find).await?);
         };
-        let stored = precision(index.number);
+        let is_scan =
+            !state.covers_lists(index.number) && find.index.iter().any(|field| field.contains('.'));
+        if is_scan && state.len() > SCANNED_RECORDS_MAX {
+            let problem = format!(
+                "its index on {fields} is outdated and may lack records; drop it with `kvs table index NAME {fields} --drop`, \
+                 and add it again",
+                fields = find.index.join(",")
+            );
+            return Err(TableError::Declaration { name: self.name(), problem });
+        }
+        let stored = if is_scan { Precision::Exact } else { precision(index.number) };
         let query = IndexQuery {
             state: &state,
             index,
@@ -108,6 +123,7 @@ impl Table {
             spellings: if or_digits { find.spellings() } else { vec![find.clone()] },
             precision: stored,
             is_approximate: stored == Precision::Rounded && find.has_long_integer(),
+            is_scan,
         };
         let ((rows, has_more), mut page) = (self.index_page(&query).await?, Filling::new());
         let keys = rows.iter().filter_map(|row| skip_terms(row, find.index.len()));
@@ -144,7 +160,7 @@ impl Table {
         };
         // The last row of each unfinished scan. The page must not pass it.
         let mut ends = Vec::new();
-        for spelling in &query.spellings {
+        for spelling in query.spellings.iter().filter(|_| !query.is_scan) {
             let range = match query.is_approximate {
                 true => spelling.rows_of_any_precision(&prefix)?,
                 false => spelling.rows(&prefix)?,
@@ -157,7 +173,11 @@ impl Table {
                 page.last().filter(|_| page.resume.is_some()).map(|row| suffix(row.clustering)),
             );
         }
-        if let Some(mut overflow) = Overflow::of(&self.rows, state, index) {
+        let overflow = match query.is_scan {
+            true => Some(Overflow::all(&self.rows, state, index)),
+            false => Overflow::of(&self.rows, state, index),
+        };
+        if let Some(mut overflow) = overflow {
             while let Some((key, terms)) = overflow.next().await? {
                 if let Some(row) = query.first_row(&terms, key.bytes())
                     && find.after.as_ref().is_none_or(|after| find.is_before(&after.0, &row))

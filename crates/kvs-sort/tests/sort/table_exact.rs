@@ -97,7 +97,9 @@ async fn adding_an_index_again_finds_the_lists_that_it_skipped() {
     for (key, json) in (1..).zip([teams([7, 5]), teams(3..303), odd, teams([6])]) {
         put(&table, key, json).await.unwrap();
     }
-    assert_eq!(keys(&rows, by()).await, [0; 0]);
+    // The outdated index has no rows, so the queries read the records.
+    assert_eq!(keys(&rows, by()).await, [2, 3, 1, 4]);
+    assert_eq!(keys(&rows, by().equal(&5).unwrap()).await, [1, 2]);
 
     table.drop_index(&["teams.id".to_owned()]).await.unwrap();
     table.declare(&indexes).await.unwrap();
@@ -116,6 +118,17 @@ async fn adding_an_index_again_finds_the_lists_that_it_skipped() {
     table.drop_index(&["teams.id".to_owned()]).await.unwrap();
     while table.cleanup(100).await.unwrap().more {}
     assert_eq!(all(rows.stream(b"table", Scan::all())).await.len(), 1 + 3);
+}
+
+#[tokio::test]
+async fn a_large_table_refuses_an_outdated_index_that_may_lack_records() {
+    let (table, _) = outdated(&Indexes::new().on(["teams.id"]).on(["name"])).await;
+    for first in (0..=10_000).step_by(250) {
+        table.put_all((first..first + 250).map(|key| record(key, "{}")).collect()).await.unwrap();
+    }
+    let refused = table.find(&Find::by(["teams.id"])).await.unwrap_err();
+    assert!(refused.to_string().contains("teams.id --drop"), "{refused}");
+    table.find(&Find::by(["name"])).await.unwrap();
 }
 
 #[tokio::test]

@@ -1,4 +1,5 @@
-//! Detects the records that an outdated index of an untyped table leaves out, because an indexed field is inside a list.
+//! Detects the records that an outdated index of an untyped table lacks, because an indexed field is inside a list. Queries then
+//! read the whole table.
 
 use kvs::{Columns, JsonRecord, Table, TableInfo};
 use serde_json::{Map, Value};
@@ -49,7 +50,7 @@ fn warning(fields: &[&String], json: &str) -> Option<String> {
 }
 
 /// Returns whether `path` leads through a list with items.
-pub(crate) fn is_inside_list(record: &Map<String, Value>, path: &str) -> bool {
+fn is_inside_list(record: &Map<String, Value>, path: &str) -> bool {
     let nested = path.split_once('.').filter(|_| !record.contains_key(path));
     nested.is_some_and(|(first, rest)| match record.get(first) {
         Some(Value::Array(items)) => !items.is_empty(),
@@ -58,8 +59,10 @@ pub(crate) fn is_inside_list(record: &Map<String, Value>, path: &str) -> bool {
     })
 }
 
-pub(crate) fn message(field: &str) -> String {
-    format!("an outdated index leaves out records in which {field} is inside a list; {REBUILD}")
+fn message(field: &str) -> String {
+    format!(
+        "an outdated index can't cover {field} inside a list, so its queries are slow, and fail in a large table; {REBUILD}"
+    )
 }
 
 #[cfg(test)]
@@ -90,7 +93,7 @@ mod tests {
                 long.range_warning(&table, &columns, &fields).await,
             ];
             assert_eq!(warnings.map(|it| it.is_some()), [is_outdated; 3]);
-            assert_eq!(table.find(&fields).equal(1).await.unwrap().is_empty(), is_outdated);
+            assert_eq!(table.find(&fields).equal(1).await.unwrap().len(), 1);
             table.drop_index(&fields).await.unwrap();
         }
     }

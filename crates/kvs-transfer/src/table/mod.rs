@@ -56,10 +56,9 @@ impl Load {
         }
         let mut notes = Vec::new();
         let is_typed = columns.is_typed || info.is_empty();
-        let skipping = if is_typed { Vec::new() } else { table.outdated_indexes().await? };
         let mut indexes = Vec::new();
         for index in &info.indexes {
-            indexes.push(Indexed::of_table(&index.fields, !skipping.contains(&index.fields)));
+            indexes.push(Indexed::of_table(&index.fields));
         }
         indexes.extend(search_indexes(kvs, name).await);
         let known = Known {

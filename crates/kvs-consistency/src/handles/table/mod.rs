@@ -243,7 +243,7 @@ where
     }
 
     /// Returns the fields of each index that was created before release 0.1.3. Such an index rounds integers beyond 64 bits, and
-    /// skips the lists of an untyped table. To fix that, [drop](Self::drop_index) the index and declare it again.
+    /// can't serve queries on the nested fields of a large untyped table. To fix that, [drop](Self::drop_index) the index and declare it again.
     ///
     /// ```
     /// # use std::sync::Arc;

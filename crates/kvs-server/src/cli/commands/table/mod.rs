@@ -129,9 +129,7 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
                 false => Indexes::new().on(fields.clone()),
             };
             let table = declare(&kvs, &name, &indexes, out).await?;
-            let is_typed = table.columns().await?.unwrap_or_default().is_typed;
-            let covers_lists = is_typed || !table.outdated_indexes().await?.contains(&fields);
-            report_gaps(&table, Indexed::of_table(&fields, covers_lists), out).await?;
+            report_gaps(&table, Indexed::of_table(&fields), out).await?;
             out.quiet(&json!({ "index": fields }))
         }
         TableCommand::Status { name } => {
