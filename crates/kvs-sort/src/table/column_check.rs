@@ -15,8 +15,8 @@ use super::state::ColumnCheck;
 use super::{BUILD_RECORDS, Column, Table, TableError};
 
 impl Table {
-    /// Stores the types of these columns. Other columns and all records stay as they are. Declaring a new type reads all records,
-    /// while writes continue. From then on, the table refuses values of other types in that column.
+    /// Stores the types of these columns. Other columns and all records stay as they are. A new type reads all records,
+    /// while writes continue. From then on, the table refuses the values that queries would miss.
     ///
     /// A declared type replaces any other. An inferred type can only widen another inferred one, from integer to number
     /// or from date to date-time.
@@ -47,7 +47,7 @@ impl Table {
         let mut unchecked = types.clone();
         unchecked.retain(|name, new| {
             let old = pending.state.columns.get(name);
-            new.is_declared && old.is_none_or(|old| !old.is_declared || old.kind != new.kind)
+            old.is_none_or(|old| new.is_declared && (!old.is_declared || old.kind != new.kind))
         });
         if !unchecked.is_empty() {
             let begun = pending.state.check.take().filter(|check| check.types == unchecked);
@@ -65,7 +65,7 @@ impl Table {
             for row in page.rows() {
                 let record = JsonRecord::from_bytes(row.value)?;
                 let record = Object::parse(&record.text).map_err(refused)?;
-                if let Some((column, kind)) = record.misfit(&unchecked, None) {
+                if let Some((column, kind)) = record.misfit(&unchecked, &pending.state.key, None) {
                     return Err(refused(format!(
                         "it has records whose {column} is not of the type {kind}, and queries would miss them; \
                          load the records into a new table with that type"

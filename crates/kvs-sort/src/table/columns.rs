@@ -1,6 +1,6 @@
 //! The column types that a table remembers.
 //!
-//! A table stores the types, and refuses values that don't fit a declared one. Clients that turn text into records or queries apply them, so that every file and
+//! A table stores the types, and refuses values that a query of their type would miss. Clients that turn text into records or queries apply them, so that every file and
 //! every query agrees on what `01/02/2021` means.
 
 use std::collections::BTreeMap;
@@ -110,6 +110,18 @@ impl ColumnType {
         matches!(self, Self::Date | Self::DateTime)
     }
 
+    /// Returns whether a query of this type converts `value` to another JSON type, and so would miss it.
+    fn converts(self, value: &Value) -> bool {
+        match (self, value) {
+            (Self::String, Value::Number(_) | Value::Bool(_)) => true,
+            (Self::Integer | Self::Number, Value::String(text)) => {
+                text.parse::<i64>().is_ok_and(|number| number.to_string() == *text)
+            }
+            (Self::Boolean, Value::String(text)) => text == "true" || text == "false",
+            _ => false,
+        }
+    }
+
     /// Returns whether a query of this type can find `value`. An object fits every type, because no index has it.
     fn is_type_of(self, value: &Value) -> bool {
         let is_digit = |byte: &u8| byte.is_ascii_digit();
@@ -142,19 +154,25 @@ impl ColumnType {
 }
 
 impl Object<'_> {
-    /// Returns the first declared column in which this record has a value of another type. Values that are unchanged from the
-    /// record `before` pass, so that a record that predates its column's type can still be updated.
+    /// Returns the first column in which this record has a value that it may not have. A declared column takes only its type. An
+    /// inferred one takes any value that a query doesn't convert, and anything if it is in the `key`, which has aliases.
+    ///
+    /// Values that are unchanged from the record `before` pass, so that a record that predates its column's type can still be updated.
     pub(super) fn misfit<'a>(
         &self,
         types: &'a BTreeMap<String, Column>,
+        key: &[String],
         before: Option<&Object<'_>>,
     ) -> Option<(&'a str, ColumnType)> {
-        let declared = types.iter().filter(|(_, column)| column.is_declared);
-        declared.map(|(name, column)| (name.as_str(), column.kind)).find(|(name, kind)| {
-            let values = self.values(name);
-            !values.iter().all(|value| kind.is_type_of(value))
-                && before.is_none_or(|before| before.values(name) != values)
-        })
+        let found = types.iter().find(|&(name, &Column { kind, is_declared, .. })| {
+            let values = self.values(name, is_declared);
+            let fits = match is_declared {
+                true => values.iter().all(|value| kind.is_type_of(value)),
+                false => key.contains(name) || !values.iter().any(|value| kind.converts(value)),
+            };
+            !fits && before.is_none_or(|before| before.values(name, is_declared) != values)
+        });
+        found.map(|(name, column)| (name.as_str(), column.kind))
     }
 }
 

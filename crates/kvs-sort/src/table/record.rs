@@ -30,9 +30,9 @@ impl<'a> Object<'a> {
         }
     }
 
-    /// Returns the values in a column, including the items of lists.
-    pub(super) fn values(&self, column: &str) -> Vec<&Value> {
-        Gathered::new(&self.value, column, true).values
+    /// Returns the values in a column, optionally including the items of lists.
+    pub(super) fn values(&self, column: &str, covers_lists: bool) -> Vec<&Value> {
+        Gathered::new(&self.value, column, covers_lists).values
     }
 }
 

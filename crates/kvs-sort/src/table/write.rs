@@ -131,10 +131,13 @@ impl PendingWrite {
         let after =
             new.as_ref().map(|new| Object::parse(&new.text)).transpose().map_err(refused)?;
         if let Some(after) = &after {
-            if let Some((column, kind)) = after.misfit(&self.state.columns, before.as_ref()) {
-                return Err(refused(format!("its {column} is not of the declared type {kind}")));
+            let (columns, key_fields) = (&self.state.columns, &self.before.key);
+            if let Some((column, kind)) = after.misfit(columns, key_fields, before.as_ref()) {
+                return Err(refused(format!("its {column} is not of the column's type {kind}")));
             }
-            self.state.check.take_if(|check| after.misfit(&check.types, None).is_some());
+            self.state
+                .check
+                .take_if(|check| after.misfit(&check.types, key_fields, None).is_some());
         }
         let mut batch = Batch::new();
         for index in &self.before.indexes {

@@ -109,7 +109,7 @@ async fn the_stored_format_is_stable() {
 async fn a_declared_type_refuses_other_values() {
     let (table, _) = declared(&Indexes::new()).await;
     table.declare_columns(&one("zip", Column::inferred(ColumnType::String))).await.unwrap();
-    put(&table, 1, json!({ "zip": 10_001 })).await.unwrap();
+    put(&table, 1, json!({ "zip": [10_001] })).await.unwrap();
     let types = one("zip", Column::declared(ColumnType::String));
     assert!(matches!(table.declare_columns(&types).await, Err(TableError::Declaration { .. })));
     put(&table, 1, json!({ "zip": "10001" })).await.unwrap();
@@ -155,4 +155,23 @@ async fn no_record_slips_in_behind_the_check_of_a_new_type() {
     put(&table, 1, json!({ "zip": "10002" })).await.unwrap();
     assert_eq!(step(after).await.unwrap(), None);
     assert_eq!(table.columns().await.unwrap().types, types);
+}
+
+#[tokio::test]
+async fn an_inferred_type_refuses_only_what_queries_would_miss() {
+    let (table, _) = declared(&Indexes::new()).await;
+    put(&table, 1, json!({ "zip": 10_001 })).await.unwrap();
+    let types = one("zip", Column::inferred(ColumnType::String));
+    assert!(matches!(table.declare_columns(&types).await, Err(TableError::Declaration { .. })));
+    table.clear().await.unwrap();
+    table.declare_columns(&types).await.unwrap();
+    table.declare_columns(&one("n", Column::inferred(ColumnType::Integer))).await.unwrap();
+    for (record, is_accepted) in [
+        (json!({ "zip": 10_001 }), false),
+        (json!({ "n": "7" }), false),
+        (json!({ "n": "ill", "zip": "10001" }), true),
+        (json!({ "n": "007" }), true),
+    ] {
+        assert_eq!(put(&table, 1, record.clone()).await.is_ok(), is_accepted, "{record}");
+    }
 }

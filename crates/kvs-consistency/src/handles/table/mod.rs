@@ -194,7 +194,7 @@ where
     }
 
     /// Stores the types of these columns. Front ends convert the text of imports and queries to these types. This handle
-    /// doesn't: it stores records as they are, unless a value doesn't fit a declared type. In a typed table, a numeric key column makes `7` and `"7"` name
+    /// doesn't: it stores records as they are, unless a query would miss a value. In a typed table, a numeric key column makes `7` and `"7"` name
     /// one record for every client.
     ///
     /// Declaring a new type reads all records first, while writes continue. It is safe to repeat, and ignores the command id.

@@ -278,15 +278,17 @@ impl Importer for Records {
             }
         }
         if *typed {
-            // The file may have records that predate a declared type, so `finish` declares the types that no stored record needs
+            // The file may have records that predate their column's type, so `finish` declares the types that no stored record needs
             // to be checked for.
             let stored = self.table.columns().await?.unwrap_or_default().types;
             let is_empty = self.table.is_empty().await?;
-            for (name, column) in &mut columns {
+            columns.retain(|name, column| {
                 let is_inferred = |old: &Column| !old.is_declared && old.kind == column.kind;
-                let is_deferred = stored.get(name).map_or(is_empty, is_inferred);
+                let is_deferred =
+                    stored.get(name).map_or(is_empty || !column.is_declared, is_inferred);
                 column.is_declared &= !is_deferred;
-            }
+                !is_deferred || key.contains(name)
+            });
             self.table.declare_columns(&columns).await?;
         }
         Ok(())
@@ -297,10 +299,7 @@ impl Importer for Records {
     }
 
     async fn finish(&mut self) -> Result<Vec<String>> {
-        let is_deferred = !self.declaration.typed
-            || self.spellings.lock().is_mixed()
-            || self.declaration.columns.values().any(|column| column.is_declared);
-        if is_deferred && !self.declaration.columns.is_empty() {
+        if !self.declaration.columns.is_empty() {
             self.table.restore_columns(&self.declaration.columns).await?;
         }
         Ok(self.notes.values().cloned().collect())
