@@ -43,6 +43,8 @@ pub(super) struct Input {
     pub(super) source: Source,
     /// `None` unless the file is an export.
     pub(super) description: Option<Description>,
+    /// Whether the file is an export in CSV, which a spreadsheet may have saved.
+    pub(super) is_csv_export: bool,
     /// `None` for an export, and before [`find_records`](Self::find_records).
     file: Option<Arc<RecordFile>>,
     /// The field names of the first record, if there is one. For a ranking, also those of the next records.
@@ -60,6 +62,7 @@ impl Input {
         let mut this = Self {
             source,
             description: None,
+            is_csv_export: false,
             file: None,
             names: None,
             types: None,
@@ -72,6 +75,7 @@ impl Input {
             let first = rows.next().transpose().map_err(|problem| this.refused(problem))?;
             this.names = first.map(|(_, row)| row.0.into_iter().map(|(name, _)| name).collect());
             this.description = Some(description);
+            this.is_csv_export = reader::is_csv(&this.source);
             this.notes.extend(this.source.note());
         }
         Ok(this)

@@ -32,6 +32,11 @@ pub(super) fn open(source: &Source) -> Result<Option<(Description, Records)>, St
     }
 }
 
+/// Returns whether an export is in CSV.
+pub(super) fn is_csv(source: &Source) -> bool {
+    source.reader().fill_buf().is_ok_and(|start| !start.starts_with(b"{"))
+}
+
 fn json_lines(mut file: impl BufRead + Send + 'static) -> Result<(Description, Records), String> {
     let mut number = 0;
     let mut next = move || loop {

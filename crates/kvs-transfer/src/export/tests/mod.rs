@@ -146,17 +146,19 @@ async fn an_export_can_be_saved_by_a_spreadsheet() {
 }
 
 #[tokio::test]
-async fn reformatted_dates_and_identifiers_are_reported() {
+async fn reformatted_dates_and_identifiers_are_refused() {
     let kvs = Kvs::memory();
     let options = ImportOptions { key: vec!["id".to_owned()], ..of_type("table") };
     read(&kvs, "t", "id,day,zip\n1,2021-08-14,02134\n", options).await.unwrap();
     let text = write(&kvs, &all("t"), Format::Csv).await;
-    let saved = text.replace("2021-08-14", "8/14/2021").replace("02134", "2134");
-    for (text, notes) in [(text, 0), (saved, 2)] {
-        let source = Source::spool("file", text.as_bytes()).unwrap();
-        let imported = import(&kvs, "t", source, ImportOptions::default(), Progress::default());
-        assert_eq!(imported.await.unwrap().notes.len(), notes);
+    for (original, saved) in [("2021-08-14", "8/14/2021"), ("02134", "2134")] {
+        let (copy, saved) = (Kvs::memory(), text.replace(original, saved));
+        let refused = read(&copy, "t", &saved, ImportOptions::default()).await.unwrap_err();
+        assert!(refused.to_string().contains("if a spreadsheet reformatted"), "{refused}");
     }
+    let source = Source::spool("file", text.as_bytes()).unwrap();
+    let imported = import(&kvs, "t", source, ImportOptions::default(), Progress::default());
+    assert!(imported.await.unwrap().notes.is_empty());
 }
 
 #[tokio::test]
@@ -169,11 +171,11 @@ async fn a_record_that_predates_a_declared_type_is_copied() {
     table.put(&json!(1), &record).await.unwrap();
     let types = [("zip".to_owned(), Column::declared(ColumnType::String))].into();
     table.restore_columns(&types).await.unwrap();
-    for copy in copies(&kvs, "t").await {
-        let table = copy.entities().existing_table::<Value, Value>("t");
-        assert_eq!(table.get(&json!(1)).await.unwrap().as_ref(), Some(&record));
-        assert_eq!(table.columns().await.unwrap().unwrap().types, types);
-    }
+    let (text, copy) = (write(&kvs, &all("t"), Format::JsonLines).await, Kvs::memory());
+    read(&copy, "t", &text, ImportOptions::default()).await.unwrap();
+    let table = copy.entities().existing_table::<Value, Value>("t");
+    assert_eq!(table.get(&json!(1)).await.unwrap(), Some(record));
+    assert_eq!(table.columns().await.unwrap().unwrap().types, types);
 }
 
 #[tokio::test]

@@ -98,8 +98,19 @@ impl DataType for Tables {
         }
         let may_read = job.options.rights.as_ref().is_none_or(|it| it.may_read(name.as_bytes()));
         let (notes, spellings) = (BTreeMap::new(), Arc::default());
-        job.run(Records { kvs, name, table, declaration, has_new_key, may_read, notes, spellings })
-            .await
+        let is_csv = job.input.is_csv_export;
+        job.run(Records {
+            is_csv,
+            kvs,
+            name,
+            table,
+            declaration,
+            has_new_key,
+            may_read,
+            notes,
+            spellings,
+        })
+        .await
     }
 }
 
@@ -189,6 +200,8 @@ struct Records {
     declaration: Declaration,
     /// Whether other fields than in the exported table form the key.
     has_new_key: bool,
+    /// Whether a spreadsheet may have saved the file.
+    is_csv: bool,
     /// Whether errors may name stored records.
     may_read: bool,
     /// A note for each column with a reformatted value or with keys that may be merged.
@@ -234,15 +247,23 @@ impl Importer for Records {
         let record = into_record(row);
         for (name, value) in &record.0 {
             if let Some(column) = self.declaration.columns.get(name)
-                && !self.notes.contains_key(name)
                 && is_reformatted(column, value)
             {
                 let (kind, value) = (column.kind, value.get());
+                // An inferred numeric or boolean column may have had any string.
+                let may_be_original =
+                    !column.is_declared && !kind.is_temporal() && value.starts_with('"');
+                if self.is_csv && !may_be_original {
+                    return Err(format!(
+                        "{name} has the type {kind}, but the file has {value:.60}; if a spreadsheet reformatted the column, \
+                         open the export with that column as text. To copy the value as it is, export JSON Lines"
+                    ));
+                }
                 let note = format!(
                     "{name} has the type {kind}, but {value:.60} was stored as it is; if a spreadsheet reformatted \
                      the column, open the export with that column as text, and import it again"
                 );
-                self.notes.insert(name.clone(), note);
+                self.notes.entry(name.clone()).or_insert(note);
             }
         }
         let key = key.map_or_else(|| key_of(&record, &self.declaration.key), Ok)?;
