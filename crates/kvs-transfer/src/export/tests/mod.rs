@@ -179,6 +179,18 @@ async fn a_record_that_predates_a_declared_type_is_copied() {
 }
 
 #[tokio::test]
+async fn the_types_of_an_export_must_fit_the_stored_records() {
+    let kvs = Kvs::memory();
+    let options = ImportOptions { key: vec!["id".to_owned()], ..of_type("table") };
+    read(&kvs, "t", "id,zip\n1,02134\n", options).await.unwrap();
+    let text = write(&kvs, &all("t"), Format::JsonLines).await;
+    let target = kvs.table::<Value, Value>("u", &Indexes::new().key(["id"])).await.unwrap();
+    target.put(&json!(2), &json!({ "id": 2, "zip": 10_001 })).await.unwrap();
+    let refused = read(&kvs, "u", &text, ImportOptions::default()).await.unwrap_err();
+    assert!(refused.to_string().contains("zip is not of the type string"), "{refused}");
+}
+
+#[tokio::test]
 async fn an_empty_table_keeps_its_declaration() {
     let kvs = Kvs::memory();
     kvs.table::<Value, Value>("t", &Indexes::new().key(["{id}"]).on(["a", "b"])).await.unwrap();

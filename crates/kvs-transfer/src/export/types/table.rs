@@ -299,14 +299,13 @@ impl Importer for Records {
             }
         }
         if *typed {
-            // The file may have records that predate their column's type, so `finish` declares the types that no stored record needs
-            // to be checked for.
+            // The file may have records that predate their column's type, so `finish` declares the types of an empty table.
+            // Any other table has records to check.
             let stored = self.table.columns().await?.unwrap_or_default().types;
             let is_empty = self.table.is_empty().await?;
             columns.retain(|name, column| {
                 let is_inferred = |old: &Column| !old.is_declared && old.kind == column.kind;
-                let is_deferred =
-                    stored.get(name).map_or(is_empty || !column.is_declared, is_inferred);
+                let is_deferred = is_empty && stored.get(name).is_none_or(is_inferred);
                 column.is_declared &= !is_deferred;
                 !is_deferred || key.contains(name)
             });
