@@ -97,6 +97,17 @@ async fn the_scrub_finds_a_flipped_bit_and_asks_for_a_base() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_scrub_continues_after_a_base_that_it_cannot_read() {
+    let primary = Primary::start().await;
+    primary.add_base("first").await;
+    primary.add_base("second").await;
+    std::fs::remove_file(primary.dir().join("second")).unwrap();
+    std::fs::create_dir(primary.dir().join("second")).unwrap();
+    std::fs::write(primary.dir().join("first"), "truncated").unwrap();
+    until("the older base is read", async || primary.shipper.damaged_archives() == ["first"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_scrub_reads_earlier_chains_and_its_findings_outlast_a_restart() {
     let primary = Primary::start().await;
     primary.add_base("first").await;

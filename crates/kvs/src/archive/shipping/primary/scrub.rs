@@ -17,7 +17,7 @@ use super::findings::{Damage, Findings, ObjectId};
 use super::peers::Request;
 use super::shipper::{INTERVAL, Shipper, millis};
 use super::status::Gap;
-use crate::archive::shipping::error::Result;
+use crate::archive::shipping::error::{Result, ShippingError};
 use crate::archive::shipping::format::{BaseId, SegmentId};
 use crate::archive::shipping::read_back::{scrub_interval, throttle};
 use crate::archive::shipping::repository::{MISSING, damage};
@@ -27,8 +27,10 @@ use crate::archive::shipping::state::Fields;
 const REQUEST_BYTES: u64 = 4 << 10;
 /// The pause after each object of a pass, which limits the rate of requests.
 const OBJECT_PAUSE: Duration = Duration::from_millis(20);
-/// The number of failed steps in a row that count as an error.
+/// The number of failed steps in a row that count as an error, or after which a pass leaves an object behind.
 const FAILURES_MAX: u32 = 3;
+/// The error number of a bad sector, on Linux and macOS.
+const EIO: i32 = 5;
 
 /// The progress of the scrub, since the ring began `chain`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,7 +99,9 @@ impl Shipper {
         loop {
             let step = match part {
                 Part::NewSegments => self.read_new_segments(start, found).await.map(|()| false),
-                Part::Passes => self.continue_pass(start, found).await,
+                Part::Passes => {
+                    self.continue_pass(start, failures + 1 >= FAILURES_MAX, found).await
+                }
             };
             failures = if step.is_ok() { 0 } else { FAILURES_MAX.min(failures + 1) };
             let error = step.as_ref().err().filter(|_| failures == FAILURES_MAX);
@@ -127,7 +131,12 @@ impl Shipper {
 
     /// Reads one more object if a pass is due. Returns whether a pass is running.
     #[boxed]
-    async fn continue_pass(&self, start: &SegmentId, found: &Notify) -> Result<bool> {
+    async fn continue_pass(
+        &self,
+        start: &SegmentId,
+        is_last_try: bool,
+        found: &Notify,
+    ) -> Result<bool> {
         let Scrub { cursor, bytes, finished_ms, .. } = self.task.status().scrub;
         let rested_ms = self.task.kvs.now_ms().abs_diff(finished_ms);
         if cursor.is_none() && rested_ms < millis(scrub_interval(bytes)) {
@@ -135,14 +144,19 @@ impl Shipper {
         }
         let next = self.next_object(start, cursor.as_ref()).await?;
         let read = match &next {
-            Some(Cursor::Base(id)) => self.scrub_base(id, start.chain, found).await?,
-            Some(Cursor::Segment { id, .. }) => {
-                let read = self.scrub_segment(id, start.chain, found).await?;
-                throttle(read).await;
-                read
-            }
-            None => 0,
+            Some(Cursor::Base(id)) => self.scrub_base(id, start.chain, found).await,
+            Some(Cursor::Segment { id, .. }) => self.scrub_segment(id, start.chain, found).await,
+            None => Ok(0),
         };
+        let read = match (read, &next) {
+            (Err(error @ ShippingError::Storage { .. }), Some(object)) if is_last_try => {
+                self.skip(object, error, start, found).await?
+            }
+            (read, _) => read?,
+        };
+        if matches!(next, Some(Cursor::Segment { .. })) {
+            throttle(read).await;
+        }
         let bytes = cursor.map_or(0, |_| bytes) + read + REQUEST_BYTES;
         let (is_running, now_ms) = (next.is_some(), self.task.kvs.now_ms());
         self.task.update(|status| {
@@ -150,6 +164,40 @@ impl Shipper {
             (scrub.cursor, scrub.bytes, scrub.finished_ms) = (next, bytes, now_ms);
         });
         Ok(is_running)
+    }
+
+    /// Reports an object that keeps failing with `error`, so that the pass can continue. Fails if the whole storage does.
+    ///
+    /// Only a bad sector counts as damage. A new base wouldn't help against other causes, such as a full staging directory.
+    async fn skip(
+        &self,
+        cursor: &Cursor,
+        error: ShippingError,
+        start: &SegmentId,
+        found: &Notify,
+    ) -> Result<u64> {
+        let repository = self.repository()?;
+        repository.segment(&start.at(self.last_number(start))).await?;
+        let problem = format!("cannot read the backup back: {error}");
+        if !matches!(&error, ShippingError::Storage { cause, .. } if cause.raw_os_error() == Some(EIO))
+        {
+            self.report_loss(problem);
+            return Ok(0);
+        }
+        let (object, archive) = match cursor {
+            Cursor::Base(id) => {
+                let archive = repository.base(id).await.ok().map(|it| it.header.archive);
+                (ObjectId::Base(id.clone()), archive)
+            }
+            Cursor::Segment { id, .. } => (ObjectId::Segment(id.clone()), None),
+        };
+        self.record(object, archive, Err(problem), start.chain, found).await
+    }
+
+    /// Raises the alert for times that can't be restored, without asking for a new base.
+    fn report_loss(&self, reason: String) {
+        tracing::error!(%reason, "some times of the continuous backup can't be restored");
+        self.task.update(|status| status.gap = Some(Gap { at_ms: self.task.kvs.now_ms(), reason }));
     }
 
     /// Returns the object that a pass reads after `cursor`. In each chain, those are the bases, and then the segments that follow one.
@@ -252,15 +300,12 @@ impl Shipper {
         if !self.change_findings(&|it| it.add(new.clone())).await? {
             return Ok(0);
         }
-        let at_ms = self.task.kvs.now_ms();
         if new.object.chain() == chain {
             // A new base must follow an intact segment, and an idle ring stores none.
-            self.peers.ask::<()>(Request::Hurry(at_ms)).await;
+            self.peers.ask::<()>(Request::Hurry(self.task.kvs.now_ms())).await;
             found.notify_one();
         } else {
-            let reason = new.problem;
-            tracing::error!(%reason, "some earlier times of the continuous backup can't be restored");
-            self.task.update(|status| status.gap = Some(Gap { at_ms, reason }));
+            self.report_loss(new.problem);
         }
         Ok(0)
     }
