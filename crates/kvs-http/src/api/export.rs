@@ -112,7 +112,7 @@ pub(crate) fn routes() -> Vec<Route> {
                 Parameter::string("null", "text that marks a missing value"),
                 Parameter::string("records", "where a JSON object has its records, e.g. data.players"),
                 Parameter::flag("replace", "replaces all entries of a leaderboard, a zset or a board's period in one step"),
-                Parameter::flag("force", "with `replace`: discards what others write during the import, instead of failing"),
+                Parameter::flag("force", "with `replace`: discards what others write during the import, instead of failing; for a table's CSV export: stores values that look reformatted"),
                 Parameter::string("period", "with `replace`: a period of a board, open or closed; default: the first declared"),
                 Parameter::string("tier", "the column with the tiers of a league's members; the scores are then optional"),
                 Parameter::flag("again", "adds a file that was already imported a second time, with the mode add or as items without keys"),

@@ -52,7 +52,8 @@ pub struct ImportOptions {
     pub mode: Option<Mode>,
     /// Whether the file replaces all entries of a ranking in one step.
     pub replace: bool,
-    /// Whether that discards what others have written during the import, instead of failing.
+    /// Whether that discards what others have written during the import, instead of failing. For a table's CSV export,
+    /// whether values that look reformatted are stored.
     pub force: bool,
     /// The period of a board to replace, open or closed. The default is the board's first.
     pub period: Option<Period>,

@@ -96,8 +96,9 @@ pub(crate) struct ImportArgs {
     /// With --replace: the period of the board to replace, open or closed [default: the first declared period]
     #[arg(long, requires_all = ["replace", "path"])]
     pub(crate) period: Option<Period>,
-    /// With --replace: discard other clients' writes to the ranking during the import, instead of failing
-    #[arg(long, requires_all = ["replace", "path"])]
+    /// With --replace: discard other clients' writes to the ranking during the import, instead of failing. For a
+    /// table's CSV export: store values that look reformatted by a spreadsheet
+    #[arg(long, requires = "path")]
     pub(crate) force: bool,
     /// Accept times in the future. The time of a feed, stream or board never goes back, so they affect later writes too
     #[arg(long)]

@@ -155,6 +155,9 @@ async fn reformatted_dates_and_identifiers_are_refused() {
         let (copy, saved) = (Kvs::memory(), text.replace(original, saved));
         let refused = read(&copy, "t", &saved, ImportOptions::default()).await.unwrap_err();
         assert!(refused.to_string().contains("if a spreadsheet reformatted"), "{refused}");
+        read(&copy, "t", &saved, ImportOptions { force: true, ..ImportOptions::default() })
+            .await
+            .unwrap();
     }
     let source = Source::spool("file", text.as_bytes()).unwrap();
     let imported = import(&kvs, "t", source, ImportOptions::default(), Progress::default());

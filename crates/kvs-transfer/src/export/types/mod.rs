@@ -176,7 +176,7 @@ pub(super) async fn for_import(
             "the options `replace` and `{option}` exclude each other"
         )));
     }
-    if !options.replace && (options.force || options.period.is_some()) {
+    if !options.replace && (options.force && kind != "table" || options.period.is_some()) {
         return Err(Failure::Usage(
             "the options `force` and `period` need the option `replace`".to_owned(),
         ));

@@ -98,9 +98,9 @@ impl DataType for Tables {
         }
         let may_read = job.options.rights.as_ref().is_none_or(|it| it.may_read(name.as_bytes()));
         let (notes, spellings) = (BTreeMap::new(), Arc::default());
-        let is_csv = job.input.is_csv_export;
+        let refuses_reformatted = job.input.is_csv_export && !job.options.force;
         job.run(Records {
-            is_csv,
+            refuses_reformatted,
             kvs,
             name,
             table,
@@ -200,8 +200,8 @@ struct Records {
     declaration: Declaration,
     /// Whether other fields than in the exported table form the key.
     has_new_key: bool,
-    /// Whether a spreadsheet may have saved the file.
-    is_csv: bool,
+    /// Whether a spreadsheet may have saved the file, and the user hasn't accepted its values.
+    refuses_reformatted: bool,
     /// Whether errors may name stored records.
     may_read: bool,
     /// A note for each column with a reformatted value or with keys that may be merged.
@@ -253,10 +253,10 @@ impl Importer for Records {
                 // An inferred numeric or boolean column may have had any string.
                 let may_be_original =
                     !column.is_declared && !kind.is_temporal() && value.starts_with('"');
-                if self.is_csv && !may_be_original {
+                if self.refuses_reformatted && !may_be_original {
                     return Err(format!(
                         "{name} has the type {kind}, but the file has {value:.60}; if a spreadsheet reformatted the column, \
-                         open the export with that column as text. To copy the value as it is, export JSON Lines"
+                         open the export with that column as text. To store the value as it is, use `kvs import --force`"
                     ));
                 }
                 let note = format!(
