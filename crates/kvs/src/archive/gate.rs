@@ -58,6 +58,17 @@ impl Drop for Restoring {
     }
 }
 
+/// Opens the keys that were closed last, unless its gate is taken.
+struct Reopen<'a>(Option<&'a Gate>);
+
+impl Drop for Reopen<'_> {
+    fn drop(&mut self) {
+        if let Some(gate) = self.0 {
+            gate.change(&|closed| drop(closed.pop()));
+        }
+    }
+}
+
 impl Gate {
     pub(crate) fn new(entities: Executor, store: &Store) -> Self {
         let records = Arc::new(store.rows(RowKind::Plain));
@@ -72,26 +83,27 @@ impl Gate {
         }
     }
 
-    /// Closes `keys`, waits for the writes in flight, and then runs `mark`. After an error, nothing has changed.
+    /// Closes `keys`, waits for the writes in flight, and then runs `mark`. If that fails or is cancelled, they open again.
     pub(super) async fn close(
         &self,
         keys: &Selection,
         (store, entities): (&Store, &LocalEntities),
-        mark: BoxFuture<'_, Result<()>>,
-    ) -> Result<()> {
+        mark: BoxFuture<'_, crate::Result<()>>,
+    ) -> crate::Result<()> {
         self.change(&|closed| closed.push(keys.clone()));
+        let mut reopen = Reopen(Some(self));
         let is_idle = matches!(
             select(entities.wait_for_locks(), pin!(after(WAIT_MAX))).await,
             Either::Left(_)
         );
-        let marked = if is_idle {
-            drop(store.pause_writes().await);
-            mark.await
-        } else {
+        if !is_idle {
             let reason = "the restore can't begin while a transaction stays open".to_owned();
-            Err(DbaError::Restoring { reason })
-        };
-        marked.inspect_err(|_| self.change(&|closed| drop(closed.pop())))
+            return Err(DbaError::Restoring { reason }.into());
+        }
+        drop(store.pause_writes().await);
+        mark.await?;
+        reopen.0.take();
+        Ok(())
     }
 
     /// Opens the keys of the restores that `keys` include.

@@ -247,7 +247,13 @@ impl Kvs {
         match &self.mode {
             Mode::Embedded { store, entities, gate } => {
                 let _restoring = gate.lock()?;
-                let mark = Box::pin(restore_marker::set(store, &plan.selection));
+                let mark = Box::pin(async {
+                    // Other tasks may have written since the preflight.
+                    if existing == ExistingData::Refuse && self.has_data().await? {
+                        return Err(ArchiveError::NotEmpty { path: path.to_owned() }.into());
+                    }
+                    Ok::<_, Error>(restore_marker::set(store, &plan.selection).await?)
+                });
                 gate.close(&plan.selection, (store, entities), mark).await?;
                 let restored = async {
                     let loaded = if existing == ExistingData::Delete {

@@ -214,6 +214,30 @@ async fn an_embedded_restore_closes_its_keys_to_other_tasks() {
     }
 }
 
+#[tokio::test]
+async fn an_embedded_restore_that_waits_for_a_transaction_changes_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let (kvs, path) = (Kvs::memory(), directory.path().join("zip"));
+    kvs.save(&path, |_| {}).await.unwrap();
+    let step = kvs.transaction(["coins"]).await.unwrap();
+    step.register::<i64>("coins").set(&7).await.unwrap();
+    let is_closed = async || kvs.get::<u8>("record").await.is_err();
+
+    tokio::select! {
+        done = kvs.load(&path, |_| {}) => panic!("{done:?}"),
+        () = kvs_testkit::until("the keys close", is_closed) => {}
+    }
+    assert!(!is_closed().await, "the restore was cancelled before it began");
+
+    let commit = async {
+        kvs_testkit::until("the keys close again", is_closed).await;
+        step.commit().await.unwrap();
+    };
+    let error = tokio::join!(kvs.load(&path, |_| {}), commit).0.unwrap_err();
+    assert!(matches!(error, Error::Archive(ArchiveError::NotEmpty { .. })), "{error}");
+    assert_eq!(kvs.increment("coins", 0).await.unwrap(), 7);
+}
+
 /// Retries writes from before and after a backup, with idempotency keys and with command ids.
 async fn retries_count_once(kvs: &Kvs, path: &Path) {
     let credit = async |name: &str, coins: i64, order: &CallOptions| {
