@@ -71,7 +71,7 @@ impl PendingErasures {
     }
 
     /// Erases the members from `keys` in the database of `executor`, and from the closings of the boards among them.
-    /// A restore that has closed its keys `is_only_writer`.
+    /// Set `is_only_writer` if the keys are closed to other clients.
     pub async fn apply(
         &self,
         executor: &Executor,

@@ -38,8 +38,8 @@ where
     S: Score,
 {
     /// Removes the erased winners from the feeds of closings among `names`, and from those of the boards among them. The other
-    /// winners keep their ranks. Returns the feeds of boards with winners that `may_write` has refused. A caller that
-    /// `is_only_writer` needs no transactions.
+    /// winners keep their ranks. Returns the feeds of boards with winners that `may_write` has refused. With
+    /// `is_only_writer`, it uses no transactions.
     pub(super) async fn erase_winners(
         &self,
         names: BoxStream<'_, EntityName>,

@@ -1,4 +1,4 @@
-//! Finds the erasures that a continuous backup has after a replayed time, so that even a new cluster repeats them.
+//! Finds the erasures that a continuous backup has after the time of a replay or a promotion, so that those repeat them.
 //!
 //! The log of erasures only grows. So its newest state has them all: that of the newest base, plus the segments after it.
 
@@ -10,12 +10,14 @@ use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{CallOptions, RowKind, Snapshot, Store, StoredRow};
 use kvs_macros::boxed;
+use kvs_rng::hash::{Bucket, Hashing};
+use kvs_rng::log::shipping::Offsets;
 
 use super::entries::{Cut, Selected};
 use super::error::{Result, ShippingError};
-use super::format::{BaseId, SegmentId};
+use super::format::{BaseId, Checksum, SegmentId};
 use super::locate::{RestorePoint, Selector};
-use super::repository::Repository;
+use super::repository::{Repository, intact};
 use crate::archive::erasures::{LogRows, read_log};
 use crate::kvs::Kvs;
 
@@ -51,27 +53,18 @@ impl Repository {
         known: &KnownBase,
     ) -> Result<LaterErasures> {
         let SegmentId { cluster, chain, .. } = &point.last;
-        let mut lines = vec![(cluster.clone(), Some(*chain))];
+        let mut clusters = vec![(cluster.clone(), Some(*chain))];
         if point.replaced_ms.is_some() {
             let history = self.history(None).await?;
-            lines.extend(history.successors(cluster).map(|id| (id.to_owned(), None)));
+            clusters.extend(history.successors(cluster).map(|id| (id.to_owned(), None)));
         }
         let (store, mut found) = (Store::memory(), LaterErasures::default());
         let merged = Kvs::new(store.clone());
-        for (cluster, chain) in lines {
+        for (cluster, chain) in clusters {
             let selector = Selector { cluster: Some(cluster), chain, target: None };
             let mut rows = LogRows::new();
-            let read = self.read_newest_log(&selector, point.time_ms, known, &mut rows).await;
-            match read {
-                // A retry can overcome any failure of the storage but a lost key.
-                Err(ShippingError::Storage { name, cause })
-                    if cause.kind() != ErrorKind::PermissionDenied =>
-                {
-                    return Err(ShippingError::Storage { name, cause });
-                }
-                Err(error) => found.problem = Some(error.to_string()),
-                Ok(()) => {}
-            }
+            let read = self.read_newest_log(&selector, point.time_ms, Some(known), &mut rows).await;
+            found.problem = lasting_problem(read)?.or(found.problem);
             let log = read_log(&rows).await?;
             Erasure::record(merged.entities(), &log, &CallOptions::default()).await?;
         }
@@ -89,7 +82,7 @@ impl Repository {
         &self,
         selector: &Selector,
         time_ms: u64,
-        (known_id, known_rows): &KnownBase,
+        known: Option<&KnownBase>,
         rows: &mut LogRows,
     ) -> Result<()> {
         let chains = self.select(selector, u64::MAX, None).await?.chains;
@@ -100,7 +93,7 @@ impl Repository {
                 break;
             }
             for id in chain.bases.into_iter().rev() {
-                let known = (id == *known_id).then_some(known_rows);
+                let known = known.filter(|(known, _)| *known == id).map(|(_, rows)| rows);
                 match self.read_log_from(&id, known, chain.last.number, rows).await {
                     Ok(()) => return damage.map_or(Ok(()), Err),
                     // An older base may be intact. It would lead to the same damaged segment, though.
@@ -135,8 +128,60 @@ impl Repository {
                 page.iter().try_for_each(|row| collect(rows, row))?;
             }
         }
-        let mut segments = self.segments(base.id.after, last, Some(base.previous));
-        let (bucket, mut cut) = (base.hashing.bucket(ERASURES), Cut::new(base.offsets, u64::MAX));
+        let (bucket, cut) = (base.hashing.bucket(ERASURES), Cut::new(base.offsets, u64::MAX));
+        self.apply_segments((base.id.after, last), Some(base.previous), bucket, cut, rows).await
+    }
+
+    /// Brings the `rows` of a standby's log from the segment `reached` and `time_ms` to the end of the backup. Returns why a part
+    /// of that can't be read.
+    #[boxed]
+    pub(super) async fn advance_log(
+        &self,
+        (reached, time_ms): (SegmentId, u64),
+        hashing: Hashing,
+        rows: &mut LogRows,
+    ) -> Result<Option<String>> {
+        let advance = async {
+            let later = self.segments_after(&reached).await?;
+            let last = later.iter().rfind(|it| it.is_in_chain_of(&reached));
+            // The standby may have only a part of its last round. Applying an entry again does no harm.
+            let mut after = reached.clone();
+            while after.number > 0
+                && let Some(segment) = intact(self.existing_segment(&after).await)?
+                && (after == reached || !segment.header.ends_round)
+            {
+                after.number -= 1;
+            }
+            let (range, all) = ((after, last.unwrap_or(&reached).number), Offsets::default());
+            let (bucket, cut) = (hashing.bucket(ERASURES), Cut::new(all, u64::MAX));
+            self.apply_segments(range, None, bucket, cut, rows).await?;
+            if later.last() == last {
+                return Ok(());
+            }
+            // After a gap, only a base has the whole log.
+            let (cluster, chain) = (Some(reached.cluster.clone()), Some(reached.chain));
+            let (selector, mut newest) =
+                (Selector { cluster, chain, target: None }, LogRows::new());
+            let read = self.read_newest_log(&selector, time_ms, None, &mut newest).await;
+            if !newest.is_empty() {
+                *rows = newest;
+            }
+            read
+        };
+        lasting_problem(advance.await)
+    }
+
+    /// Applies the entries that `cut` selects from the log's `bucket`, in the segments after `after` up to the number `last`.
+    #[boxed]
+    async fn apply_segments(
+        &self,
+        (after, last): (SegmentId, u64),
+        previous: Option<Checksum>,
+        bucket: Bucket,
+        mut cut: Cut,
+        rows: &mut LogRows,
+    ) -> Result<()> {
+        let mut segments = self.segments(after, last, previous);
         while let Some((_, runs)) = segments.try_next().await? {
             for run in runs.into_iter().filter(|run| run.bucket == bucket) {
                 for Selected { writes, .. } in cut.select(run) {
@@ -152,8 +197,24 @@ impl Repository {
     }
 }
 
+/// Separates the problems that no retry overcomes: damage, a missing key, and the errors of a local disk.
+fn lasting_problem(read: Result<()>) -> Result<Option<String>> {
+    match read {
+        Err(ShippingError::Storage { name, cause })
+            if cause.raw_os_error().is_none()
+                && !matches!(
+                    cause.kind(),
+                    ErrorKind::PermissionDenied | ErrorKind::StorageFull
+                ) =>
+        {
+            Err(ShippingError::Storage { name, cause })
+        }
+        read => Ok(read.err().map(|error| error.to_string())),
+    }
+}
+
 /// Applies a write of a row, with `None` for a delete.
-fn apply(rows: &mut LogRows, clustering: &[u8], value: Option<&[u8]>) {
+pub(super) fn apply(rows: &mut LogRows, clustering: &[u8], value: Option<&[u8]>) {
     match value {
         Some(value) => {
             rows.insert(clustering.to_vec(), Envelope::of_entity(clustering, value).encode())

@@ -1,9 +1,13 @@
-//! A replay repeats the erasures that the backup has after its time.
+//! A replay and a promotion repeat the erasures that the backup has after their time.
 
-use kvs::archive::shipping::Until;
+use std::time::Duration;
+
+use kvs::archive::shipping::{PromoteOptions, Until};
+use kvs::internal::Erasure;
 use kvs_testkit::until;
 
-use super::Primary;
+use super::{Primary, follow, try_promote};
+use crate::nodes::start_node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_into_a_new_store_revives_no_member_that_was_erased_later() {
@@ -27,4 +31,28 @@ async fn a_replay_into_a_new_store_revives_no_member_that_was_erased_later() {
         assert_eq!(copy.zset::<String>("top").len().await.unwrap(), left, "{erased}");
     }
     primary.kvs.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_at_an_earlier_time_revives_no_erased_member() {
+    let primary = Primary::start().await;
+    let (kvs, boards) = (&primary.kvs, primary.kvs.boards::<String, i64>());
+    boards.erase_all("", "returned").await.unwrap();
+    primary.add_base("base").await;
+    kvs.zset::<String>("top").add_all([("ann", 1.0), ("returned", 2.0)]).await.unwrap();
+    let time_ms = kvs.now_ms() + 1;
+    until("the time has passed", async || kvs.now_ms() > time_ms).await;
+    boards.erase_all("", "ann").await.unwrap();
+    primary.shipper.flush().await;
+
+    let nodes = [start_node(&primary.dir().join("standby")).await];
+    let delay = Duration::from_secs(3_600);
+    let (standby, _tasks) = follow(primary.storage.clone(), &nodes, delay).await;
+    until("the base is loaded", async || standby.status().unwrap().time_ms.is_some()).await;
+    let until = Some(Until::Time(time_ms));
+    let options = PromoteOptions { until, is_rehearsal: true, ..PromoteOptions::default() };
+    try_promote(&standby, options).await.unwrap();
+    let top = nodes[0].zset::<String>("top");
+    assert_eq!((top.len().await.unwrap(), top.score("ann").await.unwrap()), (1, None));
+    assert_eq!(Erasure::all(nodes[0].entities()).await.unwrap().len(), 2);
 }

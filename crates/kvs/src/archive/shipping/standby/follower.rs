@@ -136,6 +136,9 @@ impl Follower<'_> {
         {
             intact(self.update_records(&id).await)?;
         }
+        if !is_forced {
+            self.repeat_erasures(base, reached).await?;
+        }
         self.task.finish(writer, reached, Some(self.repository)).await
     }
 

@@ -9,10 +9,11 @@
 //! - `target`: chooses the time and the side of a fork for a promotion. `preflight`: refuses a time with partial data.
 //! - `transactions`: finds the transactions of which the standby has only a part.
 //! - `writer`: applies it to the buckets. `records`: the same for records.
-//! - `import`: gives the keys of a live import their real TTLs.
+//! - `import`: gives the keys of a live import their real TTLs. `erasures`: repeats those after the time of a promotion.
 
 mod control;
 mod course;
+mod erasures;
 mod follower;
 mod import;
 mod preflight;
