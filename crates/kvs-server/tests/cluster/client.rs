@@ -25,7 +25,8 @@ pub(crate) type CallResult<T> = Result<T, Failure>;
 
 impl Node {
     pub(crate) fn client(&self) -> Client {
-        Client::new(self.addresses().resp)
+        let login = self.login.map(|(user, password)| format!("{user}:{password}@"));
+        Client { login: login.unwrap_or_default(), ..Client::new(self.addresses().resp) }
     }
 
     /// Waits until the node's `RING.STATUS` satisfies `holds`, and returns it.
@@ -104,13 +105,15 @@ impl<'a> Failover<'a> {
 /// A client of one node, which reconnects after a connection failure.
 pub(crate) struct Client {
     address: SocketAddr,
+    /// The part of the URL before the address.
+    login: String,
     reply_timeout: Duration,
     connection: Option<Connection>,
 }
 
 impl Client {
     pub(crate) fn new(address: SocketAddr) -> Self {
-        Self { address, reply_timeout: REPLY_TIMEOUT, connection: None }
+        Self { address, login: String::new(), reply_timeout: REPLY_TIMEOUT, connection: None }
     }
 
     /// Sets the reply timeout.
@@ -180,7 +183,7 @@ impl Client {
     }
 
     fn connect(&self) -> Result<Connection, RedisError> {
-        let redis = Redis::open(format!("redis://{}", self.address))?;
+        let redis = Redis::open(format!("redis://{}{}", self.login, self.address))?;
         let connection = redis.get_connection_with_timeout(self.reply_timeout)?;
         connection.set_read_timeout(Some(self.reply_timeout))?;
         Ok(connection)

@@ -152,7 +152,8 @@ impl Cluster {
 
     /// Builds a CLI command that can connect to any of the nodes.
     pub(crate) fn command_line(&self, words: &[&str]) -> Command {
-        let mut command = kvs_command(words);
+        let mut command =
+            self.nodes.first().map_or_else(|| kvs_command(words), |it| it.command(words));
         for addr in self.resp_addrs() {
             command.args(["--connect", &addr.to_string()]);
         }

@@ -14,7 +14,7 @@ use kvs_testkit::{Process, signal};
 use tempfile::TempDir;
 
 use super::raw::Raw;
-use super::{get, http, kvs_command, stdout_of, write};
+use super::{basic_auth, http, kvs_command, stdout_of, write};
 
 /// The number of log lines that a failed test prints.
 const LOG_LINES_SHOWN: usize = 40;
@@ -49,6 +49,8 @@ pub(crate) struct Node {
     pub(crate) has_default_durability: bool,
     /// Takes the place of the log file and of stdout in the next run.
     pub(crate) output: Option<PipeWriter>,
+    /// The user and the password with which the test's clients log in.
+    pub(crate) login: Option<(&'static str, &'static str)>,
     log: PathBuf,
     addresses: Addresses,
     child: Option<Process>,
@@ -76,6 +78,7 @@ impl Node {
             may_bootstrap: true,
             has_default_durability: false,
             output: None,
+            login: None,
             log: directory.join(format!("{name}.log")),
             addresses,
             child: None,
@@ -222,8 +225,18 @@ impl Node {
 
     /// Runs the CLI against this node.
     pub(crate) fn output(&self, words: &[&str]) -> Output {
-        let mut command = kvs_command(words);
+        let mut command = self.command(words);
         command.args(["--connect", &self.addresses.resp.to_string()]).output().unwrap()
+    }
+
+    /// Builds a CLI command with the node's login.
+    pub(crate) fn command(&self, words: &[&str]) -> Command {
+        let mut command = kvs_command(words);
+        if let Some((user, password)) = self.login {
+            let file = write(self.directory(), "login", password);
+            command.args(["--user", user, "--password-file", &file]);
+        }
+        command
     }
 
     /// Runs the CLI against this node, asserts success, and returns its standard output.
@@ -234,7 +247,11 @@ impl Node {
 
     /// Sends inline `requests` and `QUIT` to the Redis port, and returns all replies.
     pub(crate) fn redis(&self, requests: &str) -> String {
-        Raw::send(self.addresses.resp, &format!("{requests}\r\nQUIT")).rest()
+        let send =
+            |requests: &str| Raw::send(self.addresses.resp, &format!("{requests}\r\nQUIT")).rest();
+        let Some((user, password)) = self.login else { return send(requests) };
+        let replies = send(&format!("AUTH {user} {password}\r\n{requests}"));
+        replies.strip_prefix("+OK\r\n").unwrap_or(&replies).to_owned()
     }
 
     /// Sends an HTTP request, as [`http`] does.
@@ -244,7 +261,8 @@ impl Node {
 
     /// Sends an HTTP `GET` and returns the whole response.
     pub(crate) fn get(&self, path: &str) -> String {
-        get(self.addresses.http, path)
+        let login = self.login.map(|(user, password)| basic_auth(&format!("{user}:{password}")));
+        self.request(&format!("GET {path}"), &login.unwrap_or_default(), "")
     }
 
     /// Waits until the response to an HTTP `GET` contains `part`, and returns it.

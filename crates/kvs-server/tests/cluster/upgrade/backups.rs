@@ -63,23 +63,24 @@ pub(super) fn start_shipping(cluster: &mut Cluster) {
     start_together(cluster.nodes_mut());
 }
 
-/// Runs `kvs dump load` on a new node.
-pub(super) fn restore(arguments: &[&str]) -> Node {
-    let node = Node::started(&["--buckets", "16"]);
+/// Runs `kvs dump load` on a new node, with a backup of `release`.
+pub(super) fn restore(release: Release, arguments: &[&str]) -> Node {
+    let mut node = Node::started(&["--buckets", "16"]);
     node.run(&[&["dump", "load"], arguments].concat());
+    node.login = release.login();
     node
 }
 
 fn restore_archive(release: Release) {
     let fixture = stopped_ring(release);
-    assert_has_data(&restore(&[&fixture.file(ARCHIVE)]), release);
+    assert_has_data(&restore(release, &[&fixture.file(ARCHIVE)]), release);
 }
 
 fn restore_continuous_backup(release: Release) {
     let fixture = stopped_ring(release);
     let between = fs::read_to_string(fixture.file(BETWEEN)).unwrap();
-    let [earlier, latest] =
-        [&*between, "latest"].map(|time| restore(&[&fixture.file(CONTINUOUS), "--until", time]));
+    let [earlier, latest] = [&*between, "latest"]
+        .map(|time| restore(release, &[&fixture.file(CONTINUOUS), "--until", time]));
     for node in [&earlier, &latest] {
         assert_has_data(node, release);
         assert_has_word(node, release, EARLY);
@@ -90,7 +91,9 @@ fn restore_continuous_backup(release: Release) {
 
 fn follow_through_upgrade(release: Release) {
     let mut primary = stopped_ring(release);
-    let standby = Node::started(&["--buckets", "16", "--standby-of", &primary.file(CONTINUOUS)]);
+    let mut standby =
+        Node::started(&["--buckets", "16", "--standby-of", &primary.file(CONTINUOUS)]);
+    standby.login = release.login();
     assert_has_data(&standby, release);
     for word in [EARLY, LATE] {
         assert_has_word(&standby, release, word);

@@ -16,21 +16,22 @@ use crate::support::stdout_of;
 
 /// Returns the stopped nodes of the ring that `release` has written.
 pub(super) fn stopped_ring(release: Release) -> Cluster {
-    unpack_ring(&ring_of(release))
+    unpack_ring(&ring_of(release), release)
 }
 
 fn ring_of(release: Release) -> String {
     format!("rings/{release:?}").to_lowercase()
 }
 
-/// Returns the stopped nodes of a fixture. They have new addresses, and find each other through `--join`.
-pub(super) fn unpack_ring(fixture: &str) -> Cluster {
+/// Returns the stopped nodes of a fixture with the data of `release`. They have new addresses, and find each other through `--join`.
+pub(super) fn unpack_ring(fixture: &str, release: Release) -> Cluster {
     let mut cluster = Cluster::stopped(3);
     unpack(fixture, cluster.directory());
     let mut joins = Vec::new();
     for node in cluster.nodes_mut() {
         let address = TcpListener::bind(node.addresses().rpc).unwrap().local_addr().unwrap();
         node.rpc_addr(address);
+        node.login = release.login();
         joins.extend(["--join".to_owned(), address.to_string()]);
     }
     cluster.nodes_mut().iter_mut().for_each(|node| node.flags.extend(joins.clone()));

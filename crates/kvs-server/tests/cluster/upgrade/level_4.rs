@@ -112,14 +112,14 @@ fn restore_latest(cluster: &Cluster) -> Node {
     let now = Some(now_ms());
     wait_for(&cluster[0], |status| status["continuous"]["records_ms"].as_u64() > now);
     wait_until_shipped(&cluster[0]);
-    let node = backups::restore(&[&cluster.file(CONTINUOUS), "--until", "latest"]);
+    let node = backups::restore(Fifth, &[&cluster.file(CONTINUOUS), "--until", "latest"]);
     assert_contains(&node.redis("RING.GET device/new"), &["phone"]);
     node
 }
 
 #[test]
 fn a_killed_restore_closes_its_keys_and_can_be_repeated() {
-    let mut cluster = unpack_ring(RESTORING);
+    let mut cluster = unpack_ring(RESTORING, Fifth);
     start_shipping(&mut cluster);
     for node in cluster.nodes() {
         for request in ["GET wallet/150", "RING.GET device/before", "SET wallet/150 0"] {
@@ -149,7 +149,7 @@ fn a_killed_restore_closes_its_keys_and_can_be_repeated() {
 
 #[test]
 fn a_killed_move_finishes_and_closes_database_0() {
-    let mut cluster = unpack_ring(MOVING);
+    let mut cluster = unpack_ring(MOVING, Fifth);
     start_shipping(&mut cluster);
     cluster.wait_for_all();
     assert_eq!(wallets(&cluster[0]), WALLETS);

@@ -28,6 +28,13 @@ enum Release {
     Sixth,
 }
 
+impl Release {
+    /// Returns the admin in the release's data, if it has one. Its clients must log in after the upgrade.
+    fn login(self) -> Option<(&'static str, &'static str)> {
+        (Self::Third..=Self::Fifth).contains(&self).then_some(("before", "pw"))
+    }
+}
+
 /// Returns the binary of the sixth release, which only `cargo xtask test --thorough` builds.
 fn previous_binary() -> PathBuf {
     env::var_os("KVS_SIXTH_RELEASE").expect("`cargo xtask test --thorough` sets it").into()

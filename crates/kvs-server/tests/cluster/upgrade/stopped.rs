@@ -40,8 +40,14 @@ fn a_ring_of_the_fourth_release() {
 
 #[test]
 fn a_ring_of_the_fifth_release() {
-    let cluster = upgrade(Fifth);
+    let mut cluster = upgrade(Fifth);
     assert_has_data(&cluster[1], Fifth);
+
+    // It has an admin, and never granted anonymous access.
+    cluster[0].login = None;
+    assert_contains(&cluster[0].redis("GET greeting/before"), &["-NOAUTH"]);
+    cluster[1].run(&["user", "enable", "default"]);
+    until_contains("\nbefore\r", || cluster[0].redis("GET greeting/before"));
 }
 
 #[test]
