@@ -3,7 +3,7 @@
 //! Each [`RowKind`] has its own column family. Blocks are compressed with LZ4. A read served by the memtables or the
 //! block cache runs on the caller's thread. One that needs a file returns `WouldBlock`. The exception is a point read
 //! while such reads have been fast, as they are from the page cache (`read_latency`). A write blocks only if it is synced,
-//! during a manual flush, or while RocksDB is stalling writers.
+//! during another synced write or a manual flush, or while RocksDB is stalling writers.
 //!
 //! `database` handles opening and recovery, `bulk` SST ingestion, `blobs` large values, and `filters` the layout of filters
 //! and indexes. `manifest` and `table` verify those files.
@@ -176,8 +176,8 @@ pub struct RocksDb {
     /// Whether the last write hit a full disk. RocksDB then can't sync its log, and starts a new one once there is
     /// space.
     is_full: AtomicBool,
-    /// The number of running manual flushes. They sync the manifest while they hold up all writers.
-    flushes: AtomicU32,
+    /// The number of running synced writes and manual flushes. They hold up all other writers while they sync.
+    syncs: AtomicU32,
     /// Serializes manual compactions.
     compacting: Mutex<()>,
     manifest_synced: Synced,
@@ -246,7 +246,7 @@ impl RocksDb {
             write_synced,
             working_bytes,
             is_full: AtomicBool::new(false),
-            flushes: AtomicU32::new(0),
+            syncs: AtomicU32::new(0),
             compacting: Mutex::default(),
             manifest_synced: Synced::of(dir.data()),
             dir,
@@ -258,6 +258,14 @@ impl RocksDb {
 
     fn note_manifest(&self) {
         manifest::note_synced(self.dir.data(), &self.manifest_synced);
+    }
+
+    /// Runs a call that holds up all writers, and keeps writes off the runtime's threads in that time.
+    fn syncing<T>(&self, call: impl FnOnce() -> T) -> T {
+        self.syncs.fetch_add(1, Ordering::Relaxed);
+        let result = call();
+        self.syncs.fetch_sub(1, Ordering::Relaxed);
+        result
     }
 
     /// Completes a sync of the log up to the write `number`.
@@ -389,7 +397,7 @@ impl Engine for RocksDb {
     }
 
     fn write(&self, writes: &WriteSet, sync: bool, wait: Wait) -> EngineResult<()> {
-        if self.flushes.load(Ordering::Relaxed) > 0 {
+        if self.syncs.load(Ordering::Relaxed) > 0 {
             wait.may_block()?;
         }
         let options = match (sync, wait) {
@@ -423,7 +431,9 @@ impl Engine for RocksDb {
         }
         // Each record takes one sequence number, greater than all earlier ones.
         let synced = sync.then(|| db.latest_sequence_number() + batch.len() as u64);
-        db.write_opt(batch, options).map_err(|error| {
+        let write = || db.write_opt(batch, options);
+        let written = if sync { self.syncing(write) } else { write() };
+        written.map_err(|error| {
             self.is_full.fetch_or(is_disk_full(&error), Ordering::Relaxed);
             failed(error, EngineError::write)
         })?;

@@ -1,7 +1,6 @@
 //! Exposes RocksDB's SSTables to the compactions that reclaim disk space.
 
 use std::cmp::Reverse;
-use std::sync::atomic::Ordering::Relaxed;
 
 use rocksdb::{LiveFile, properties};
 
@@ -69,10 +68,7 @@ impl Lsm for RocksDb {
         let flush = |kind| {
             db.flush_cf(family(db, &[kind as u8])?).map_err(|it| failed(it, EngineError::read))
         };
-        self.flushes.fetch_add(1, Relaxed);
-        let flushed = RowKind::ALL.into_iter().try_for_each(flush);
-        self.flushes.fetch_sub(1, Relaxed);
-        flushed
+        self.syncing(|| RowKind::ALL.into_iter().try_for_each(flush))
     }
 }
 
