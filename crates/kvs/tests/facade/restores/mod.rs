@@ -3,9 +3,10 @@
 #[cfg(feature = "cluster")]
 mod cluster;
 
+use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::path::Path;
 
-use futures_util::TryStreamExt;
+use futures_util::{FutureExt, TryStreamExt};
 use kvs::archive::{ArchiveError, RestoreOptions, RestoredUsers, verify};
 use kvs::{CallOptions, Database, Error, IdempotencyKey, Indexes, Kvs};
 use serde_json::{Value, json};
@@ -131,6 +132,7 @@ async fn an_embedded_store_with_data_needs_a_choice() {
 }
 
 /// Drops a restore when it begins to load its rows.
+#[cfg(any(feature = "cluster", feature = "fjall", feature = "rocksdb"))]
 async fn interrupt(kvs: &Kvs, path: &Path, options: &RestoreOptions) {
     let (report, mut reports) = tokio::sync::mpsc::unbounded_channel();
     tokio::select! {
@@ -188,7 +190,10 @@ async fn an_embedded_restore_closes_its_keys_to_other_tasks() {
     let (hash, records) = (kvs.hash::<u8>("a/hash"), kvs.records());
     let replace = |prefix: &str| RestoreOptions::default().prefix(prefix).replace(true);
     for is_repeated in [true, false] {
-        interrupt(&kvs, &path, &replace("a/")).await;
+        // A restore in memory may never yield, so only unwinding is sure to drop it.
+        let options = replace("a/");
+        let restore = kvs.restore(&path, &options, |_| resume_unwind(Box::new(())));
+        assert!(AssertUnwindSafe(restore).catch_unwind().await.is_err());
         kvs.restore(&path, &replace("b/"), |_| {}).await.unwrap();
         for error in [
             hash.get("version").await.unwrap_err().to_string(),
