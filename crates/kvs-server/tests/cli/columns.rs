@@ -82,7 +82,7 @@ fn the_servers_ports_use_the_types() {
 fn a_table_with_records_but_no_types_keeps_its_behaviour() {
     let (store, node) = Node::with_client();
     node.redis("TABLE.CREATE t KEY id INDEX zip\r\nTABLE.PUT t 1 '{\"zip\":\"10001\"}'");
-    store.write("more.csv", "id,zip,date\n2,94110,14/08/2021\n3,02134,\n");
+    store.write("more.csv", "id,zip,date\n2,94110,14/08/2021\n3,60601,\n");
     assert_eq!(store.kvs("table put t more.csv").done().types, "");
     assert_eq!(
         store.kvs("table get t 2").done().json(),
@@ -235,5 +235,6 @@ fn an_untyped_table_takes_no_column_of_numbers_and_strings() {
     store.write("zips.csv", "id,zip\n1,02134\nb,10001\n");
     store.kvs("table put t zips.csv").failed(1, "zip mixes numbers and strings");
     store.kvs("table put t zips.csv --type zip=string").done();
-    assert_eq!(keys(&store, "t zip=0..9"), json!([1, "b"]));
+    assert_eq!(keys(&store, "t zip=02134"), json!([1]));
+    assert_eq!(keys(&store, "t zip=10001"), json!(["b"]));
 }

@@ -237,11 +237,11 @@ fn letters_that_depend_on_the_code_page_need_the_encoding() {
     store.write("p.csv", b"member,score\nJos\xe9,1\nN\xfa\xf1ez,2\n");
     store.kvs("table create t --key member").done();
     for (command, name) in [("import z FILE --as zset", "z"), ("table put t FILE", "t")] {
-        store.kvs(&command.replace("FILE", "plain.csv")).done();
+        store.kvs(&command.replace("FILE", "plain.csv")).noted("read as Windows-1252");
         let command = command.replace("FILE", "p.csv");
         store.kvs(&command).failed(1, "line 3").failed(1, "--encoding windows-1252");
         store.kvs(&format!("{command} --encoding windows-1250")).failed(2, "UTF-8");
-        store.kvs(&format!("{command} --encoding windows-1252")).done();
+        store.kvs(&format!("{command} --encoding windows-1252")).noted("read as Windows-1252");
         assert_eq!(store.kvs(&format!("export {name} --bare")).json()[1]["member"], "Núñez");
     }
 }
