@@ -229,6 +229,7 @@ fn the_format_is_stable() {
 fn a_stored_admin_ends_anonymous_access_unless_that_was_granted() {
     let mut list = UserList::default();
     set(&mut list, "ops", "on >pw ~* +@all").unwrap();
+    set(&mut list, "default", "on").unwrap();
     let granted = list.encode().unwrap();
     assert!(granted.starts_with(b"\x03\0\x01\x03ops"));
     assert_eq!(UserList::decode(&granted).unwrap(), list);
