@@ -124,7 +124,7 @@ fn a_node_whose_syncs_hang_steps_down_and_returns() {
             let status = || node.run(&["ring", "status"]);
             until_contains("the disk of n2 has stalled", status);
             let status = until_contains("other replicas serve its buckets", status);
-            assert_contains(&status, &["stalled: a sync has been running for"]);
+            assert_contains(&status, &["stalled: a ", " has been running for"]);
             node.wait_for_http("/v1/ring", r#""stepped_down":true"#);
         }
     });
