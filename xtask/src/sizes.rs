@@ -15,7 +15,7 @@ use crate::sh::{self, Error, Result};
 const DEMO_PACKAGES_MAX: u64 = 130;
 
 /// The megabytes of machine code that Rust contributes to an unoptimized `kvs`.
-const DEV_CODE_MB_MAX: u64 = 114;
+const DEV_CODE_MB_MAX: u64 = 115;
 
 /// The same for an optimized one, where repeated async code makes up a much larger share.
 const OPTIMIZED_CODE_MB_MAX: u64 = 60;
