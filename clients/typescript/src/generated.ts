@@ -426,8 +426,6 @@ export interface components {
              * @description The `from` of the next page.
              */
             next: number | null;
-            /** @description Present if `since` or `until` is a number that doesn't look like Unix milliseconds. */
-            warning?: string;
         };
         /** @description A feed's length and retention. */
         FeedInfo: {
@@ -861,6 +859,8 @@ export interface components {
                     decimal: "point" | "comma";
                     /** @enum {string} */
                     durations: "m:s" | "h:m";
+                    /** @enum {string} */
+                    encoding: "windows-1252";
                     force: boolean;
                     key: string;
                     longest_wins: boolean;
@@ -880,6 +880,7 @@ export interface components {
                     totals: "skip" | "keep";
                     type: string[];
                     value: string;
+                    years_from: number;
                 };
                 response: components["schemas"]["Imported"];
             };

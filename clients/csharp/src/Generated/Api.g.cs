@@ -305,12 +305,12 @@ internal static class Api
             OwnerKey = table,
         };
 
-    public static Request<Imported> ImportEntity(string name, string? idempotencyKey, string? @as = null, string? member = null, string? score = null, string? key = null, string? value = null, string? time = null, bool? append = null, string? mode = null, bool? allowFuture = null, IEnumerable<string>? type = null, string? dateOrder = null, string? @decimal = null, string? durations = null, bool? skipInvalid = null, string? @null = null, string? records = null, bool? replace = null, bool? force = null, string? period = null, string? tier = null, bool? again = null, bool? resume = null, string? totals = null, bool? longestWins = null) =>
+    public static Request<Imported> ImportEntity(string name, string? idempotencyKey, string? @as = null, string? member = null, string? score = null, string? key = null, string? value = null, string? time = null, bool? append = null, string? mode = null, bool? allowFuture = null, IEnumerable<string>? type = null, string? dateOrder = null, string? @decimal = null, string? durations = null, bool? skipInvalid = null, string? @null = null, string? records = null, bool? replace = null, bool? force = null, string? period = null, string? tier = null, bool? again = null, bool? resume = null, string? totals = null, bool? longestWins = null, long? yearsFrom = null, string? encoding = null) =>
         new(HttpMethod.Post, "/v1/import/{0}", name)
         {
             IsWrite = true,
             IdempotencyKey = idempotencyKey,
-            Query = [("as", @as), ("member", member), ("score", score), ("key", key), ("value", value), ("time", time), ("append", append), ("mode", mode), ("allow_future", allowFuture), ("type", type), ("date_order", dateOrder), ("decimal", @decimal), ("durations", durations), ("skip_invalid", skipInvalid), ("null", @null), ("records", records), ("replace", replace), ("force", force), ("period", period), ("tier", tier), ("again", again), ("resume", resume), ("totals", totals), ("longest_wins", longestWins)],
+            Query = [("as", @as), ("member", member), ("score", score), ("key", key), ("value", value), ("time", time), ("append", append), ("mode", mode), ("allow_future", allowFuture), ("type", type), ("date_order", dateOrder), ("decimal", @decimal), ("durations", durations), ("skip_invalid", skipInvalid), ("null", @null), ("records", records), ("replace", replace), ("force", force), ("period", period), ("tier", tier), ("again", again), ("resume", resume), ("totals", totals), ("longest_wins", longestWins), ("years_from", yearsFrom), ("encoding", encoding)],
         };
 
     public static Request<BoardPage> ListBoardMembers(string board, long? from = null, long? limit = null, string? min = null, string? max = null, double? percent = null, string? period = null, bool? shared = null) =>

@@ -813,9 +813,6 @@ internal sealed partial record FeedEntryPage
 
     [JsonPropertyName("next")]
     public long? Next { get; init; }
-
-    [JsonPropertyName("warning")]
-    public string? Warning { get; init; }
 }
 
 /// <summary>A feed's length and retention.</summary>

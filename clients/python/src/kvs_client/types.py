@@ -283,10 +283,6 @@ class FeedEntryPage(TypedDict):
     """
     The `from` of the next page.
     """
-    warning: NotRequired[str]
-    """
-    Present if `since` or `until` is a number that doesn't look like Unix milliseconds.
-    """
 
 
 class FeedInfo(TypedDict):
