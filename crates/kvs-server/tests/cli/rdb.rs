@@ -120,8 +120,9 @@ fn other_files_are_identified() {
     store.kvs("import .").failed(1, "appendonlydir");
     store.run(["import", "name", &store.write("dump.rdb", &valid)]).failed(2, "is an RDB file");
     store.kvs("import dump.rdb --as hash").failed(2, "<PATH>");
-    store.kvs("import name rows.csv --force").failed(2, "--replace");
     assert!(!store.data().exists());
+    store.write("rows.csv", "member,score\nada,1\n");
+    store.kvs("import name rows.csv --as zset --force").failed(2, "need the option `replace`");
 }
 
 #[test]
