@@ -7,6 +7,11 @@ use kvs_core::DbaError;
 use kvs_rng::consensus::ProposeError;
 use thiserror::Error;
 
+use crate::archive::ArchiveError;
+
+/// The error number of a bad sector, on Linux and macOS.
+const EIO: i32 = 5;
+
 pub(super) type Result<T, E = ShippingError> = std::result::Result<T, E>;
 
 /// Why a continuous backup could not be written, restored or followed.
@@ -69,6 +74,19 @@ pub enum ShippingError {
     /// The store or an archive has failed.
     #[error(transparent)]
     Store(#[from] crate::Error),
+}
+
+impl ShippingError {
+    /// Returns whether an object or an archive can't be read because of a bad sector.
+    pub(super) fn is_bad_sector(&self) -> bool {
+        match self {
+            Self::Storage { cause, .. }
+            | Self::Store(crate::Error::Archive(ArchiveError::Io { source: cause, .. })) => {
+                cause.raw_os_error() == Some(EIO)
+            }
+            _ => false,
+        }
+    }
 }
 
 impl From<DbaError> for ShippingError {

@@ -197,20 +197,18 @@ impl Repository {
     }
 }
 
-/// Separates the problems that no retry overcomes: damage, a missing key, and the errors of a local disk.
+/// Separates the problems that no retry overcomes: damage, a missing key, and a full disk.
 fn lasting_problem(read: Result<()>) -> Result<Option<String>> {
-    match read {
-        Err(ShippingError::Storage { name, cause })
-            if cause.raw_os_error().is_none()
-                && !matches!(
-                    cause.kind(),
-                    ErrorKind::PermissionDenied | ErrorKind::StorageFull
-                ) =>
-        {
-            Err(ShippingError::Storage { name, cause })
+    let Err(error) = read else { return Ok(None) };
+    let is_lasting = match &error {
+        _ if error.is_bad_sector() => true,
+        ShippingError::Storage { cause, .. } => {
+            matches!(cause.kind(), ErrorKind::PermissionDenied | ErrorKind::StorageFull)
         }
-        read => Ok(read.err().map(|error| error.to_string())),
-    }
+        ShippingError::Store(_) => false,
+        _ => true,
+    };
+    if is_lasting { Ok(Some(error.to_string())) } else { Err(error) }
 }
 
 /// Applies a write of a row, with `None` for a delete.

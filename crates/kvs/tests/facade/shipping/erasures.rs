@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvs::archive::shipping::{PromoteOptions, Until};
+use kvs::archive::shipping::{PromoteOptions, Selector, ShippingError, Until};
 use kvs::internal::Erasure;
 use kvs_testkit::until;
 
@@ -30,6 +30,32 @@ async fn a_replay_into_a_new_store_revives_no_member_that_was_erased_later() {
         let copy = primary.replayed(Until::Time(time_ms)).await;
         assert_eq!(copy.zset::<String>("top").len().await.unwrap(), left, "{erased}");
     }
+    primary.kvs.shutdown().await;
+}
+
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_fails_while_a_file_system_error_hides_later_erasures() {
+    let primary = Primary::start().await;
+    let kvs = &primary.kvs;
+    primary.add_base("first").await;
+    kvs.zset::<String>("top").add_all([("ann", 1.0)]).await.unwrap();
+    let time_ms = kvs.now_ms() + 1;
+    until("the time has passed", async || kvs.now_ms() > time_ms).await;
+    kvs.boards::<String, i64>().erase_all("", "ann").await.unwrap();
+    primary.add_base("second").await;
+    primary.shipper.flush().await;
+
+    // A link to itself can't be opened.
+    let (base, aside) = (primary.dir().join("second"), primary.dir().join("aside"));
+    std::fs::rename(&base, &aside).unwrap();
+    std::os::unix::fs::symlink(&base, &base).unwrap();
+    let failed = primary.replay(&Selector::default(), Until::Time(time_ms)).await.err();
+    assert!(matches!(failed, Some(ShippingError::Storage { .. })), "{failed:?}");
+
+    std::fs::rename(aside, base).unwrap();
+    let copy = primary.replayed(Until::Time(time_ms)).await;
+    assert_eq!(copy.zset::<String>("top").len().await.unwrap(), 0);
     primary.kvs.shutdown().await;
 }
 

@@ -29,8 +29,6 @@ const REQUEST_BYTES: u64 = 4 << 10;
 const OBJECT_PAUSE: Duration = Duration::from_millis(20);
 /// The number of failed steps in a row that count as an error, or after which a pass leaves an object behind.
 const FAILURES_MAX: u32 = 3;
-/// The error number of a bad sector, on Linux and macOS.
-const EIO: i32 = 5;
 
 /// The progress of the scrub, since the ring began `chain`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -179,8 +177,7 @@ impl Shipper {
         let repository = self.repository()?;
         repository.segment(&start.at(self.last_number(start))).await?;
         let problem = format!("cannot read the backup back: {error}");
-        if !matches!(&error, ShippingError::Storage { cause, .. } if cause.raw_os_error() == Some(EIO))
-        {
+        if !error.is_bad_sector() {
             self.report_loss(problem);
             return Ok(0);
         }
