@@ -47,6 +47,8 @@ pub(super) struct Checkpoints {
     /// Writes through this handle don't notify `written`.
     raw: StoredRows,
     is_durable: bool,
+    /// Whether the directory had a checkpoint at the start. A repair may have dropped it, so its lack proves no loss.
+    was_stored: bool,
     /// The last checkpoint. No peer has been told a higher one.
     number: Mutex<u64>,
     written: Arc<Notify>,
@@ -54,15 +56,14 @@ pub(super) struct Checkpoints {
 
 impl Checkpoints {
     /// Reads the last checkpoint, and returns a handle of `store` whose writes cause the next ones.
-    pub(super) async fn open(store: &Store, now_ms: u64) -> Result<(Arc<Self>, Store), DbaError> {
+    pub(super) async fn open(store: &Store) -> Result<(Arc<Self>, Store), DbaError> {
         let (raw, is_durable) = (store.admitted().raw(), store.is_durable());
         let stored = raw.get(key()).await?.map(|bytes| decode(&bytes)).transpose()?;
-        // A repair may drop the row. Numbers grow more slowly than the time, so they then start above all earlier ones.
-        let number = stored.unwrap_or(now_ms);
-        let this = Self { raw, is_durable, number: Mutex::new(number), written: Arc::default() };
-        if stored.is_none()
+        let (was_stored, number) = (stored.is_some(), Mutex::new(stored.unwrap_or(0)));
+        let this = Self { raw, is_durable, was_stored, number, written: Arc::default() };
+        if !was_stored
             && is_durable
-            && let Err(error) = this.write(number).await
+            && let Err(error) = this.write(0).await
         {
             tracing::debug!(%error, "could not write the first checkpoint");
         }
@@ -108,7 +109,9 @@ impl Checkpoints {
         let reply = client.ask(peer, methods::CHECKPOINT, request, ASK_TIMEOUT).await?;
         let known: u64 = methods::decode(&reply)?;
         if known > *self.number.lock().await {
-            replica.found_rollback().await?;
+            if self.was_stored {
+                replica.found_rollback().await?;
+            }
             self.advance(|number| number.max(known)).await?;
         }
         Ok(())

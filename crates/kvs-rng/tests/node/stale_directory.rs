@@ -1,7 +1,9 @@
 //! Data directories that were restored from a copy.
 
 use std::net::TcpListener;
+use std::sync::Arc;
 
+use kvs_core::testing::SkewedClock;
 use kvs_core::{Dba, Key, RowKind};
 use kvs_rng::node::{Node, NodeError};
 use kvs_rng::replica::{Condition, ReplicaError};
@@ -128,6 +130,20 @@ async fn a_copy_of_a_node_that_syncs_every_write_is_not_taken_for_a_power_failur
     machines[2].is(Condition::Clean).await;
     machines[2].assert_stores(0..KEYS, "new").await;
     assert_eq!(add(&machines, "goals").await, sum);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clock_that_was_ahead_does_not_make_a_directory_look_old() {
+    let mut machines = cluster(3, (3, 2, 2)).await;
+    let clock = Arc::<SkewedClock>::default();
+    machines[2].config.env.clock = clock.clone();
+    for ahead_ms in [50_000, 0] {
+        machines[2].kill().await;
+        clock.skew(ahead_ms);
+        machines[2].restart().await;
+        all_up(&machines).await;
+        assert!(!machines[2].node().ring().coordinator().replica().has_found_loss());
+    }
 }
 
 /// Checks that the last machine forms a majority with one other.
