@@ -319,7 +319,10 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     ]);
     background.extend(bucket_stores.iter().map(|bucket_store| bucket_store.recovering()));
 
-    let layout = match layouts.current() {
+    // A node that was killed during its join may have received only the layouts from before it was added.
+    let may_be_joining = identity.cluster.is_none() && !config.join.is_empty();
+    let held = layouts.current();
+    let layout = match held.clone().filter(|it| !may_be_joining || it.member(id).is_some()) {
         Some(layout) if check_cluster(&config, &identity, &layout).is_ok() => layout,
         // The ring's settings may have changed to match while this node was down.
         Some(layout) => {
@@ -335,7 +338,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
                 consensus: &consensus,
                 bucket_stores: &bucket_stores,
                 me: &me,
-                check: &|layout| check_joinable(&config, layout),
+                check: &|layout| check_joinable(&config, held.as_deref(), layout),
             };
             match joiner.join(seeds()).await? {
                 Some(layout) => layout,
@@ -534,8 +537,16 @@ fn check_cluster(
     check_settings(config, layout)
 }
 
-/// Checks the settings of a node that is about to join, which may raise an automatic quorum.
-fn check_joinable(config: &NodeConfig, layout: &Layout) -> Result<(), NodeError> {
+/// Checks the settings of a node that is about to join, which may raise an automatic quorum. An earlier attempt may have
+/// left the layout `held`.
+fn check_joinable(
+    config: &NodeConfig,
+    held: Option<&Layout>,
+    layout: &Layout,
+) -> Result<(), NodeError> {
+    if let Some(held) = held.filter(|held| held.cluster() != layout.cluster()) {
+        return Err(NodeError::MixedFolder { found: held.cluster(), expected: layout.cluster() });
+    }
     match (layout.quorum_setting(), config.quorum) {
         (found @ QuorumSetting::Automatic, Some(given))
             if given != Quorum::for_members(MEMBERS_MAX) =>

@@ -67,6 +67,13 @@ fn shipping_covers_single_replicas() {
     }
 }
 
+/// The joiner has only a layout that lacks it, and restarts behind a partition.
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_node_that_was_killed_during_its_join_joins_after_a_restart() {
+    ship_correctly(Scenario::new(710_092, None).with_shipping().with_bad_disk());
+}
+
 /// Each node notices the jump at another time.
 #[test]
 #[ignore = "takes a minute: cargo xtask test --thorough"]
