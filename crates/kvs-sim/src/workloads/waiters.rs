@@ -12,7 +12,8 @@ use async_trait::async_trait;
 use futures_util::StreamExt;
 use futures_util::future::{join, join_all};
 use kvs_consistency::{Executor, Feed};
-use kvs_core::Result;
+use kvs_core::{DbaError, Result};
+use kvs_rng::node::Node;
 use parking_lot::Mutex;
 
 use super::{Context, Workload};
@@ -60,6 +61,11 @@ async fn values(feed: Feed<u64>) -> Result<Vec<u64>> {
     Ok(feed.page(None, PAGE).await?.into_iter().rev().map(|entry| entry.value).collect())
 }
 
+/// Returns whether a standby has replaced the cluster, which then refuses reads.
+fn is_replaced(context: &Context) -> bool {
+    context.kvs.node().and_then(Node::layout).is_some_and(|layout| layout.is_replaced())
+}
+
 /// Checks that a follower has received the feed's values. A write with an unknown outcome may have added more since.
 fn compare(received: &[u64], stored: &[u64]) -> Result<(), String> {
     let problem = || format!("has received {received:?} instead of {stored:?}");
@@ -98,6 +104,7 @@ impl Waiters {
         while let Some(entry) = entries.next().await {
             match entry {
                 Ok(entry) => received.lock().entry(number).or_default().push(entry.value),
+                Err(DbaError::Standby) if is_replaced(context) => {}
                 Err(error) => self.report(context, number, &format!("failed: {error}")),
             }
         }

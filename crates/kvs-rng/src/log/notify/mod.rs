@@ -12,7 +12,8 @@
 //!
 //! - when a peer acknowledges a name, because a commit may have come before the subscription;
 //! - when a subscription breaks, because the peer may have committed and then crashed;
-//! - once per second while it can't subscribe at a peer that is up, or while most replicas of a name are down.
+//! - once per second while it can't subscribe at a peer that is up, or while most replicas of a name are down;
+//! - when a standby has replaced the cluster, because all further commits happen there.
 
 mod message;
 mod publisher;

@@ -62,6 +62,9 @@ impl Subscriber {
             let Some(layout) = self.layouts.current() else { continue };
             let is_new_layout =
                 assigned_version.replace(layout.version()) != Some(layout.version());
+            if is_new_layout && layout.is_replaced() {
+                self.readers.notify_all();
+            }
             for name in if is_new_layout { self.readers.names() } else { new_names } {
                 for peer in self.other_replicas(&layout, &name) {
                     let link = links.entry(peer).or_insert_with(|| self.link(peer));

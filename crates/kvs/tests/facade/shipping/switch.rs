@@ -1,6 +1,8 @@
 //! A standby takes the place of its primary.
 
+use futures_util::StreamExt;
 use kvs::DbaError;
+use tokio::time::timeout;
 
 use super::*;
 
@@ -50,7 +52,11 @@ async fn a_planned_switch_loses_no_write_and_the_successor_takes_over_the_backup
     let refused = try_promote(&second, options).await.unwrap_err();
     assert!(refused.to_string().contains("already replaced"), "{refused}");
     assert!(old.shipper.note_promotion(&id(&nodes[1])).await.is_err());
+    let mut goals = old.kvs.feed::<String>("goals").watch(None);
+    assert!(timeout(Duration::from_millis(100), goals.next()).await.is_err());
     old.shipper.note_promotion(&id(&nodes[0])).await.unwrap();
+    let ended = timeout(Duration::from_secs(60), goals.next()).await;
+    assert!(matches!(ended, Ok(Some(Err(DbaError::Standby)))), "{ended:?}");
     assert!(
         old.shipper
             .write_stop()
