@@ -33,8 +33,8 @@ const NAMES: u32 = 1_024;
 /// The number of entities whose first page is read concurrently.
 const READ_AT_ONCE: usize = 16;
 /// The number of records and entities that are written concurrently.
-const WRITTEN_AT_ONCE: usize = 64;
-/// The maximum bytes of records in flight, although a single record may be larger. A slow disk must be able to write
+pub(super) const WRITTEN_AT_ONCE: usize = 512;
+/// The maximum bytes in flight, although a single write may be larger. A slow disk must be able to write
 /// them before the replicas time out.
 const BYTES_AT_ONCE: usize = 8 << 20;
 
@@ -154,7 +154,7 @@ impl Kvs {
     ) -> Result<u64> {
         let (records, mut in_flight, mut count) = (self.records(), InFlight::default(), 0);
         let files: Arc<dyn Dba> = Arc::new(Chunks(records.clone()));
-        let mut entity: Option<(Vec<u8>, EntityLoader)> = None;
+        let mut entity: Option<Loading> = None;
         // Producing the next page may read entities that pending writes have locked.
         while let Some(page) = in_flight.drive_while(pages.try_next()).await? {
             count += page.len() as u64;
@@ -168,17 +168,19 @@ impl Kvs {
                 let value = payload.to_vec();
                 let rows = match kind {
                     RowKind::Entity => {
-                        if entity.as_ref().is_none_or(|(name, _)| *name != key.partition()) {
+                        if entity.as_ref().is_none_or(|it| it.name != key.partition()) {
                             // Without a header in the archive, an existing entity stays, and needs its replies.
                             let replaces = !is_cleared && key.clustering().is_empty();
                             let loader = match &replies {
                                 Some(replies) => replies.load(key.partition(), replaces),
                                 None => self.entities().load(key.partition()),
                             };
-                            let before = entity.replace((key.partition().to_vec(), loader));
+                            let name = key.partition().to_vec();
+                            let before = entity.replace(Loading { name, loader, bytes: 0 });
                             finish(before, &mut in_flight).await?;
                         }
-                        if let Some((_, loader)) = &mut entity {
+                        if let Some(Loading { loader, bytes, .. }) = &mut entity {
+                            *bytes += row.key.len() + value.len();
                             let add = loader.add(key.clustering().to_vec(), value);
                             in_flight.drive_while(add).await?;
                         }
@@ -245,6 +247,13 @@ pub(super) fn without_old_results(mut rows: Vec<StoredRow>, now_ms: u64) -> Vec<
     rows
 }
 
+/// The entity whose rows are being read.
+struct Loading {
+    name: Vec<u8>,
+    loader: EntityLoader,
+    bytes: usize,
+}
+
 /// The writes in flight.
 #[derive(Default)]
 struct InFlight {
@@ -297,11 +306,10 @@ impl InFlight {
     }
 }
 
-async fn finish(entity: Option<(Vec<u8>, EntityLoader)>, in_flight: &mut InFlight) -> Result<()> {
-    match entity {
-        Some((_, loader)) => in_flight.add(0, async move { loader.finish().await }).await,
-        None => Ok(()),
-    }
+async fn finish(entity: Option<Loading>, in_flight: &mut InFlight) -> Result<()> {
+    let Some(Loading { loader, bytes, .. }) = entity else { return Ok(()) };
+    // A large entity has already written most of its rows.
+    in_flight.add(bytes.min(BYTES_AT_ONCE / 2), loader.finish()).await
 }
 
 /// Returns a page's bucket, and its rows without the state of scheduled backups, which a restore must not bring back.

@@ -13,6 +13,8 @@
 //! is the same for all backends, so an archive from one backend loads into any other. Saving and loading hold one part
 //! in memory at a time (4 MiB, plus one large row).
 
+#[cfg(any(feature = "cluster", feature = "client"))]
+mod batches;
 mod clear;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod cluster;

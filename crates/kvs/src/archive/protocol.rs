@@ -33,7 +33,12 @@ pub(super) enum Request {
     Write { id: u64, partition: Bytes, rows: Vec<(Bytes, Option<Bytes>)>, ttl: Option<Duration> },
     /// Lists the records with a prefix, and returns a [`KeyPage`].
     Keys { id: u64, prefix: Bytes, cursor: KeyCursor },
+    /// Runs encoded `Command` and `Write` requests concurrently, and returns [`BatchReplies`].
+    Batch { requests: Vec<Bytes> },
 }
+
+/// The reply to each request of a batch, or `None` if it has failed.
+pub(super) type BatchReplies = Vec<Option<Bytes>>;
 
 /// The keys of some records, and the cursor of the next page.
 pub(super) type KeyPage = (Vec<RecordKey>, Option<KeyCursor>);
@@ -52,10 +57,10 @@ impl RecordKey {
 
 impl Request {
     /// Returns whether the request may be sent again after an unknown outcome. A deletion may not, because its first attempt
-    /// could still arrive after the key was restored.
-    fn is_repeatable(&self) -> bool {
+    /// could still arrive after the key was restored. The requests of a batch are repeated one by one.
+    pub(super) fn is_repeatable(&self) -> bool {
         match self {
-            Self::Flush { .. } | Self::DropIndex { .. } => false,
+            Self::Flush { .. } | Self::DropIndex { .. } | Self::Batch { .. } => false,
             Self::Write { rows, .. } => rows.iter().all(|(_, value)| value.is_some()),
             _ => true,
         }
@@ -92,6 +97,7 @@ fn no_cluster() -> DbaError {
 /// The node's side.
 #[cfg(feature = "cluster")]
 mod node {
+    use futures_util::{StreamExt, stream};
     use kvs_consistency::Entities;
     use kvs_core::codec::{Bytes, Raw};
     use kvs_core::{
@@ -102,7 +108,8 @@ mod node {
     use kvs_rng::log::shipping::Marker;
     use kvs_rng::node::Node;
 
-    use super::{KeyPage, RecordKey, Request, no_cluster};
+    use super::{BatchReplies, KeyPage, RecordKey, Request, no_cluster};
+    use crate::archive::cluster::WRITTEN_AT_ONCE;
     use crate::error::Error;
     use crate::flush::Extent;
     use crate::internal::BACKUP_STATE;
@@ -114,6 +121,15 @@ mod node {
         #[kvs_macros::boxed]
         pub async fn answer_restore(&self, request: &[u8]) -> Result<Vec<u8>> {
             Box::pin(self.serve(Request::from_bytes(request)?)).await
+        }
+
+        /// Serves a request of a batch. No other kind may get past the audit log this way.
+        #[kvs_macros::boxed]
+        async fn serve_batched(&self, request: Bytes) -> Option<Bytes> {
+            let is_allowed =
+                |it: &Request| matches!(it, Request::Command { .. } | Request::Write { .. });
+            let request = Request::from_bytes(&request.0).ok().filter(is_allowed)?;
+            Box::pin(self.serve(request)).await.ok().map(Bytes)
         }
 
         /// Names an encoded request of a restore for the audit log, or returns `None` for one of its many writes and heartbeats.
@@ -227,6 +243,14 @@ mod node {
                         });
                     self.records.write_with(&partition.0, batch, &options).await?;
                 }
+                Request::Batch { requests } => {
+                    let replies = stream::iter(requests).map(|request| self.serve_batched(request));
+                    return replies
+                        .buffered(WRITTEN_AT_ONCE)
+                        .collect::<BatchReplies>()
+                        .await
+                        .to_bytes();
+                }
             }
             Ok(Vec::new())
         }
@@ -317,7 +341,7 @@ mod tests {
     fn the_encoding_is_pinned() {
         let (id, a) = (7, || Bytes(vec![b'a']));
         let rows = vec![(a(), Some(a())), (a(), None)];
-        let cases: [(Request, &[u8]); 10] = [
+        let cases: [(Request, &[u8]); 11] = [
             (Request::Keep { id }, b"\x01\x07"),
             (Request::Finish { id }, b"\x02\x07"),
             (Request::Interrupt { id }, b"\x03\x07"),
@@ -345,6 +369,7 @@ mod tests {
                 Request::Keys { id, prefix: a(), cursor: (2, Some(RecordKey(a(), a()))) },
                 b"\x09\x07\x01a\x02\x01\x01a\x01a",
             ),
+            (Request::Batch { requests: vec![a(), a()] }, b"\x0a\x02\x01a\x01a"),
         ];
         for (request, bytes) in cases {
             assert_eq!(request.to_bytes().unwrap(), [&[1, 1][..], bytes].concat(), "{request:?}");

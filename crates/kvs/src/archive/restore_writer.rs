@@ -8,13 +8,16 @@ use kvs_consistency::{Answer, Command, Entities, Executor, WholeCommand};
 use kvs_core::codec::Bytes;
 use kvs_core::{Batch, CallOptions, Database, Dba, Key, Op, Page, Result, Scan};
 
+use super::batches::Batches;
 use super::protocol::Request;
 use crate::kvs::Kvs;
 
 impl Kvs {
     /// Returns a handle in database 0 whose writes belong to the restore `id`.
     pub(super) fn restoring(&self, id: u64) -> Self {
-        let writer = Arc::new(RestoreWriter { cluster: self.database(Database::ZERO), id });
+        let cluster = self.database(Database::ZERO);
+        let writer =
+            Arc::new(RestoreWriter { batches: Batches::new(cluster.clone()), cluster, id });
         let entities = Executor::remote(writer.clone());
         Self {
             // An open index keeps the handle that opened it, so the restore must not share indexes with other callers.
@@ -34,6 +37,7 @@ impl Kvs {
 /// Sends commands and writes as [`Request`]s. The only records that a restore reads are chunks, which need no id.
 struct RestoreWriter {
     cluster: Kvs,
+    batches: Arc<Batches>,
     id: u64,
 }
 
@@ -62,7 +66,7 @@ impl Entities for RestoreWriter {
             command: Bytes(command.to_bytes()?),
             command_id: needs_id.then(|| self.cluster.command_id().to_string()),
         };
-        self.cluster.send(request).await.map(Answer::from_bytes)
+        self.batches.clone().send(request).await.map(Answer::from_bytes)
     }
 
     fn ledgers(&self) -> Vec<Arc<[u8]>> {
@@ -99,7 +103,7 @@ impl Dba for RestoreWriter {
         });
         let (id, partition, ttl) = (self.id, Bytes(name.to_vec()), options.lasting);
         let request = Request::Write { id, partition, rows: rows.collect(), ttl };
-        self.cluster.send(request).await.map(drop)
+        self.batches.clone().send(request).await.map(drop)
     }
 
     async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {
