@@ -158,8 +158,8 @@ impl Leagues {
                     seasons.len()
                 ));
             }
-            let announced = feed.iter().rev().zip(&seasons);
-            problems.extend(announced.filter_map(|it| check_winners(it.0, it.1, WINNERS)));
+            let (announced, erased) = (feed.iter().rev().zip(&seasons), self.erased.lock().clone());
+            problems.extend(announced.filter_map(|it| check_winners(it.0, it.1, &erased)));
             self.problems.lock().extend(problems.iter().map(|it| format!("{name}: {it}")));
         }
         Ok(())
@@ -200,17 +200,23 @@ impl Leagues {
     }
 }
 
-/// Checks that no place and no member wins twice, and that the winners are the best `count` of each cohort, unless the season was
-/// corrected.
-fn check_winners(entry: &ClosingWithWinners, season: &Season, count: u32) -> Option<String> {
+/// Checks that no place and no member wins twice, and that the winners are the best of each cohort, unless the season was
+/// corrected. A member that submits while it is being `erased` may keep its score and still be taken off the winners.
+fn check_winners(
+    entry: &ClosingWithWinners,
+    season: &Season,
+    erased: &BTreeSet<usize>,
+) -> Option<String> {
     let found = Vec::from_iter(entry.winners.iter().map(|it| {
         ((it.tier, it.cohort, it.rank), it.member.as_u64().map(|it| it as usize), it.movement)
     }));
     let best = season.cohorts.iter().flat_map(|cohort| {
-        cohort.entries.iter().take(count as usize).map(|it| {
+        cohort.entries.iter().take(WINNERS as usize).map(|it| {
             ((Some(cohort.tier), Some(cohort.number), it.rank), Some(it.member), Some(it.movement))
         })
     });
+    let best =
+        best.filter(|it| found.contains(it) || it.1.is_none_or(|member| !erased.contains(&member)));
     let is_right = found.is_sorted_by(|one, next| one.0 < next.0)
         && BTreeSet::from_iter(found.iter().map(|it| it.1)).len() == found.len()
         && (season.revision > 0 || best.eq(found.iter().copied()));
