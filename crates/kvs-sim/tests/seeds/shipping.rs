@@ -74,6 +74,13 @@ fn a_node_that_was_killed_during_its_join_joins_after_a_restart() {
     ship_correctly(Scenario::new(710_092, None).with_shipping().with_bad_disk());
 }
 
+/// The board is live when the restore reads it, and has expired when it is written.
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn a_board_that_expires_during_a_restore_delivers_its_closing() {
+    ship_correctly(Scenario::new(720_068, None).with_shipping());
+}
+
 /// Each node notices the jump at another time.
 #[test]
 #[ignore = "takes a minute: cargo xtask test --thorough"]

@@ -162,7 +162,8 @@ impl Kvs {
                 let (kind, key) = stored_key::decode(&row.key)?;
                 let Envelope { expires_at_ms, payload } = Envelope::decode(&row.value)?;
                 let left = expires_at_ms.map(|end| end.saturating_sub(self.env.clock.now_ms()));
-                if left == Some(0) {
+                // A board that has only just expired needs its header, or its undelivered closings would be lost.
+                if left == Some(0) && kind != RowKind::Entity {
                     continue;
                 }
                 let value = payload.to_vec();
