@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use kvs::archive::shipping::{Promotion, Until};
+use kvs::internal::ERASURES;
 
 use super::Driver;
 use crate::check::Violation;
@@ -99,10 +100,12 @@ impl Driver<'_> {
                 || name.ends_with("finals");
             // Under load, a base has records that the log doesn't have yet. The probe has checked them.
             let depends_on_base = name.starts_with("record ");
+            // The replay also repeats the erasures that the primary has shipped since the promotion.
+            let is_erasures = name == format!("set {}", ERASURES.escape_ascii());
             !(name.contains(REFUSED_KEY)
                 || vanished.contains(name)
                 || awaits_move(name)
-                || is_early && (has_timers || depends_on_base))
+                || is_early && (has_timers || depends_on_base || is_erasures))
         });
         if has_move {
             standby
