@@ -19,9 +19,11 @@ use crate::kvs::Kvs;
 /// The number of batches in flight. Requests queue for the next one meanwhile.
 const BATCHES_AT_ONCE: usize = 4;
 /// The number of requests in flight outside batches.
-const SINGLES_AT_ONCE: usize = 64;
-/// A larger request is sent on its own.
-const REQUEST_BYTES_MAX: usize = 16 << 10;
+pub(super) const SINGLES_AT_ONCE: usize = 64;
+/// The number of requests of a batch that a node serves.
+pub(super) const REQUESTS_MAX: usize = 512;
+/// The size of the largest request or reply in a batch.
+pub(super) const ITEM_BYTES_MAX: usize = 16 << 10;
 
 /// Sends requests to a cluster. The callers limit their concurrency, and thereby the queue.
 pub(super) struct Batches {
@@ -43,7 +45,7 @@ impl Batches {
     pub(super) async fn send(self: Arc<Self>, request: Request) -> Result<Vec<u8>> {
         if request.is_repeatable() {
             let encoded = request.to_bytes()?;
-            if encoded.len() <= REQUEST_BYTES_MAX
+            if encoded.len() <= ITEM_BYTES_MAX
                 && let Ok(Bytes(reply)) = self.enqueue(encoded).await
             {
                 return Ok(reply);
@@ -68,6 +70,9 @@ impl Batches {
         let queued = take(&mut *self.queue.lock()).into_iter();
         let (requests, senders): (Vec<_>, Vec<_>) =
             queued.filter(|(_, sender)| !sender.is_closed()).unzip();
+        if requests.is_empty() {
+            return;
+        }
         let replies = self.cluster.send(Request::Batch { requests }).await;
         let replies = replies.and_then(|bytes| BatchReplies::from_bytes(&bytes));
         for (sender, reply) in senders.into_iter().zip(replies.unwrap_or_default()) {

@@ -22,6 +22,7 @@ use kvs_core::{
 };
 use kvs_macros::boxed;
 
+use super::batches::{REQUESTS_MAX, SINGLES_AT_ONCE};
 use super::directories;
 use super::live_rows::is_reply;
 use super::plan::Row;
@@ -32,8 +33,6 @@ use crate::kvs::{Kvs, Mode};
 const NAMES: u32 = 1_024;
 /// The number of entities whose first page is read concurrently.
 const READ_AT_ONCE: usize = 16;
-/// The number of records and entities that are written concurrently.
-pub(super) const WRITTEN_AT_ONCE: usize = 512;
 /// The maximum bytes in flight, although a single write may be larger. A slow disk must be able to write
 /// them before the replicas time out.
 const BYTES_AT_ONCE: usize = 8 << 20;
@@ -146,13 +145,16 @@ impl Kvs {
 
     /// Loads rows into a cluster, and returns their number. Records become new writes, and entities replace those with
     /// the same names. So do their stored `replies`, unless the caller has deleted the existing ones (`is_cleared`).
+    /// `is_batched` says whether this is a [restoring](Self::restoring) handle.
     pub(super) async fn load_into_cluster(
         &self,
         mut pages: BoxStream<'static, Vec<StoredRow>>,
         replies: Option<StoredReplies>,
         is_cleared: bool,
+        is_batched: bool,
     ) -> Result<u64> {
-        let (records, mut in_flight, mut count) = (self.records(), InFlight::default(), 0);
+        let mut in_flight = InFlight { is_batched, ..InFlight::default() };
+        let (records, mut count) = (self.records(), 0);
         let files: Arc<dyn Dba> = Arc::new(Chunks(records.clone()));
         let mut entity: Option<Loading> = None;
         // Producing the next page may read entities that pending writes have locked.
@@ -264,6 +266,8 @@ struct InFlight {
     /// Whether a write has succeeded. Until then there is only one, so that a cluster that refuses writes can say why. Further
     /// writes would just time out waiting for a connection.
     has_succeeded: bool,
+    /// Whether the writes go out in batches, so that more may be in flight.
+    is_batched: bool,
 }
 
 impl InFlight {
@@ -273,8 +277,9 @@ impl InFlight {
         bytes: usize,
         write: impl Future<Output = Result<()>> + Send + 'static,
     ) -> Result<()> {
+        let writes_max = if self.is_batched { REQUESTS_MAX } else { SINGLES_AT_ONCE };
         while !self.has_succeeded
-            || self.writes.len() >= WRITTEN_AT_ONCE
+            || self.writes.len() >= writes_max
             || self.bytes + bytes > BYTES_AT_ONCE
         {
             if !self.finish_one().await? {

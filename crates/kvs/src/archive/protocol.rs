@@ -37,7 +37,7 @@ pub(super) enum Request {
     Batch { requests: Vec<Bytes> },
 }
 
-/// The reply to each request of a batch, or `None` if it has failed.
+/// The reply to each request of a batch, or `None` if that has failed or is too large.
 pub(super) type BatchReplies = Vec<Option<Bytes>>;
 
 /// The keys of some records, and the cursor of the next page.
@@ -97,7 +97,7 @@ fn no_cluster() -> DbaError {
 /// The node's side.
 #[cfg(feature = "cluster")]
 mod node {
-    use futures_util::{StreamExt, stream};
+    use futures_util::future::join_all;
     use kvs_consistency::Entities;
     use kvs_core::codec::{Bytes, Raw};
     use kvs_core::{
@@ -109,7 +109,7 @@ mod node {
     use kvs_rng::node::Node;
 
     use super::{BatchReplies, KeyPage, RecordKey, Request, no_cluster};
-    use crate::archive::cluster::WRITTEN_AT_ONCE;
+    use crate::archive::batches::{ITEM_BYTES_MAX, REQUESTS_MAX};
     use crate::error::Error;
     use crate::flush::Extent;
     use crate::internal::BACKUP_STATE;
@@ -129,7 +129,8 @@ mod node {
             let is_allowed =
                 |it: &Request| matches!(it, Request::Command { .. } | Request::Write { .. });
             let request = Request::from_bytes(&request.0).ok().filter(is_allowed)?;
-            Box::pin(self.serve(request)).await.ok().map(Bytes)
+            let reply = Box::pin(self.serve(request)).await.ok();
+            reply.filter(|it| it.len() <= ITEM_BYTES_MAX).map(Bytes)
         }
 
         /// Names an encoded request of a restore for the audit log, or returns `None` for one of its many writes and heartbeats.
@@ -244,12 +245,10 @@ mod node {
                     self.records.write_with(&partition.0, batch, &options).await?;
                 }
                 Request::Batch { requests } => {
-                    let replies = stream::iter(requests).map(|request| self.serve_batched(request));
-                    return replies
-                        .buffered(WRITTEN_AT_ONCE)
-                        .collect::<BatchReplies>()
-                        .await
-                        .to_bytes();
+                    let served = requests.into_iter().take(REQUESTS_MAX);
+                    let replies: BatchReplies =
+                        join_all(served.map(|it| self.serve_batched(it))).await;
+                    return replies.to_bytes();
                 }
             }
             Ok(Vec::new())

@@ -356,7 +356,7 @@ impl Kvs {
     async fn load_selected(&self, plan: &Plan, passes: Passes, is_cleared: bool) -> Result<Loaded> {
         let remnants = Arc::<Mutex<RemnantKeys>>::default();
         let pages = live(passes.selected, self.env.clock.clone(), remnants.clone());
-        let rows = Box::pin(self.load_rows(pages, is_cleared)).await?;
+        let rows = Box::pin(self.load_rows(pages, is_cleared, passes.is_closed)).await?;
         if let Some(pages) = passes.for_remnants {
             let (entities, keys) =
                 (self.entities().all_databases(), std::mem::take(&mut *remnants.lock()));
@@ -389,7 +389,7 @@ impl Kvs {
         not(any(feature = "cluster", feature = "client")),
         expect(unused_variables, reason = "an embedded store always clears a name that it loads")
     )]
-    async fn load_rows(&self, pages: Pages, is_cleared: bool) -> Result<u64> {
+    async fn load_rows(&self, pages: Pages, is_cleared: bool, is_closed: bool) -> Result<u64> {
         let (pages, marker_counts) = orphans::with_orphans(pages, self.entities().clone());
         let loaded = match &self.mode {
             Mode::Embedded { store, entities, .. } => {
@@ -406,7 +406,9 @@ impl Kvs {
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => {
                 let replies = StoredReplies::of(self.entities()).await?;
-                self.load_into_cluster(pages, replies, is_cleared).await.map_err(halfway)?
+                self.load_into_cluster(pages, replies, is_cleared, is_closed)
+                    .await
+                    .map_err(halfway)?
             }
         };
         let marker_counts = std::mem::take(&mut *marker_counts.lock());

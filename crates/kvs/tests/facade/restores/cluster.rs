@@ -164,6 +164,24 @@ async fn an_interrupted_restore_blocks_writes_until_it_is_repeated_or_aborted() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_batch_runs_only_writes_and_commands() {
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = start_node(directory.path()).await;
+    // The restore 7 begins.
+    kvs.answer_restore(&[1, 1, 0, 7, 0, 0, 1]).await.unwrap();
+    let (finish, nested): (&[u8], &[u8]) = (&[1, 1, 2, 7], &[1, 1, 10, 0]);
+    let write = b"\x01\x01\x08\x07\x01a\x01\x01a\x01\x01a\0";
+    let batch = [&[1, 1, 10, 3, 4], finish, &[4], nested, &[13], write].concat();
+    assert_eq!(kvs.answer_restore(&batch).await.unwrap(), [1, 1, 3, 0, 0, 1, 0]);
+    kvs.put("b", &1).await.unwrap_err();
+
+    kvs.answer_restore(finish).await.unwrap();
+    let record = kvs.records().get(&kvs::Key::new("a", "a")).await.unwrap();
+    assert_eq!(record.as_deref(), Some(b"a".as_slice()));
+    kvs.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn reads_are_refused_until_a_restore_has_loaded_their_keys() {
     let directory = tempfile::tempdir().unwrap();
     let (kvs, path) = (start_node(directory.path()).await, directory.path().join("zip"));
