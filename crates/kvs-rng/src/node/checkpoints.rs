@@ -47,8 +47,8 @@ pub(super) struct Checkpoints {
     /// Writes through this handle don't notify `written`.
     raw: StoredRows,
     is_durable: bool,
-    /// Whether the directory had a checkpoint at the start. A repair may have dropped it, so its lack proves no loss.
-    was_stored: bool,
+    /// Whether a member has started without a checkpoint. A repair may have dropped it, so a higher one proves no loss.
+    was_missing: bool,
     /// The last checkpoint. No peer has been told a higher one.
     number: Mutex<u64>,
     written: Arc<Notify>,
@@ -56,12 +56,16 @@ pub(super) struct Checkpoints {
 
 impl Checkpoints {
     /// Reads the last checkpoint, and returns a handle of `store` whose writes cause the next ones.
-    pub(super) async fn open(store: &Store) -> Result<(Arc<Self>, Store), DbaError> {
+    pub(super) async fn open(
+        store: &Store,
+        is_member: bool,
+    ) -> Result<(Arc<Self>, Store), DbaError> {
         let (raw, is_durable) = (store.admitted().raw(), store.is_durable());
         let stored = raw.get(key()).await?.map(|bytes| decode(&bytes)).transpose()?;
-        let (was_stored, number) = (stored.is_some(), Mutex::new(stored.unwrap_or(0)));
-        let this = Self { raw, is_durable, was_stored, number, written: Arc::default() };
-        if !was_stored
+        let (was_missing, number) =
+            (is_member && stored.is_none(), Mutex::new(stored.unwrap_or(0)));
+        let this = Self { raw, is_durable, was_missing, number, written: Arc::default() };
+        if stored.is_none()
             && is_durable
             && let Err(error) = this.write(0).await
         {
@@ -109,7 +113,7 @@ impl Checkpoints {
         let reply = client.ask(peer, methods::CHECKPOINT, request, ASK_TIMEOUT).await?;
         let known: u64 = methods::decode(&reply)?;
         if known > *self.number.lock().await {
-            if self.was_stored {
+            if !self.was_missing {
                 replica.found_rollback().await?;
             }
             self.advance(|number| number.max(known)).await?;

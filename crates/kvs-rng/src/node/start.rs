@@ -114,7 +114,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     config.env.clock = ring_clock.steady.clone();
     let hybrid = Arc::new(HybridClock::new(&config.env, AHEAD_MAX));
     disk::startup::prepare(store, &identity, stored_layout.as_ref()).await?;
-    let (checkpoints, store) = &Checkpoints::open(store).await?;
+    let (checkpoints, store) = &Checkpoints::open(store, stored_layout.is_some()).await?;
     let replica =
         Replica::open(store, id, hybrid.clone(), config.boot_id.clone(), store.is_durable())
             .await?;
