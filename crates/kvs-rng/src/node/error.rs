@@ -93,6 +93,16 @@ pub enum NodeError {
         /// The node's cluster.
         expected: ClusterId,
     },
+    /// An earlier start began to join another cluster. Nothing changed; not retryable.
+    #[error(
+        "this node began to join cluster {began}, but its seeds belong to {found}; correct the seeds, or start it on an empty data directory"
+    )]
+    JoinsAnother {
+        /// The cluster of the earlier attempt.
+        began: ClusterId,
+        /// The seeds' cluster.
+        found: ClusterId,
+    },
     /// The node was removed from the cluster, or is missing from its layout. Start a new node on an empty data
     /// directory.
     #[error("{node} is no longer a member of the cluster; start it on an empty data directory")]

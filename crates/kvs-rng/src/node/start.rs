@@ -545,7 +545,7 @@ fn check_joinable(
     layout: &Layout,
 ) -> Result<(), NodeError> {
     if let Some(held) = held.filter(|held| held.cluster() != layout.cluster()) {
-        return Err(NodeError::MixedFolder { found: held.cluster(), expected: layout.cluster() });
+        return Err(NodeError::JoinsAnother { began: held.cluster(), found: layout.cluster() });
     }
     match (layout.quorum_setting(), config.quorum) {
         (found @ QuorumSetting::Automatic, Some(given))
