@@ -105,7 +105,8 @@ impl Driver<'_> {
             !(name.contains(REFUSED_KEY)
                 || vanished.contains(name)
                 || awaits_move(name)
-                || is_early && (has_timers || depends_on_base || is_erasures))
+                || shipping.promotes_at_ms.is_some() && is_erasures
+                || is_early && (has_timers || depends_on_base))
         });
         if has_move {
             standby
