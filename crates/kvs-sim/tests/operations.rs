@@ -77,7 +77,7 @@ fn run_during(seed: u64, operations: &[Operation]) {
 #[ignore = "takes a minute: cargo xtask test --thorough"]
 fn http_orders_count_once_during_long_operations() {
     for operations in [[Move, Import, Backup, Restore], [Rebalance, Upgrade, Builds, MassExpiry]] {
-        let run = run(Scenario::new(107, Some(3)).during(&operations).with_http());
+        let run = run(Scenario::new(108, Some(3)).during(&operations).with_http());
         assert_eq!(run.violations, [], "{operations:?}");
         assert!(!run.world.workloads.acknowledged().contains(&("http-shop", 0)), "{operations:?}");
     }

@@ -336,7 +336,7 @@ fn rings_are_correct_while_they_change() {
     ];
     let has_all = |scenario: &Scenario| kinds.iter().all(|is_it| scenario.has(*is_it));
     let scenarios = (1..10_000).map(|seed| basic(seed, 4));
-    let has_loaded = scenarios.filter(has_all).take(8).any(|scenario| {
+    let has_loaded = scenarios.filter(has_all).take(40).any(|scenario| {
         let run = run(scenario);
         assert!(run.violations.is_empty(), "{}", report(&run));
         run.world.backups.all().iter().any(|backup| !backup.copies.is_empty())
@@ -387,7 +387,7 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
     match rule {
         Rule::ConfirmedTime => Some(130),
         Rule::SteadyTime => Some(110),
-        Rule::OneCount => Some(8),
+        Rule::OneCount => Some(21),
         Rule::Fence => Some(12),
         Rule::EmptyJoiners => Some(12),
         Rule::LostHeads => Some(7),
