@@ -30,18 +30,26 @@ fn records(count: usize) -> Vec<Value> {
         .collect()
 }
 
-/// Returns the bytes on disk under `dir`, excluding space that is preallocated but not written.
+/// Returns the bytes on disk under `dir`, excluding space that is preallocated, and the files that RocksDB writes at each start.
 fn bytes_below(dir: &Path) -> u64 {
-    let metadata = files_below(dir).into_iter().filter_map(|file| file.metadata().ok());
+    let mut files = files_below(dir);
+    files.retain(|file| {
+        let name = file.file_name().unwrap().to_string_lossy();
+        !name.starts_with("LOG") && !name.starts_with("OPTIONS")
+    });
+    let metadata = files.into_iter().filter_map(|file| file.metadata().ok());
     metadata.map(|metadata| metadata.len().min(512 * metadata.blocks())).sum()
 }
 
 /// Starts a load, and kills it once the directory has grown by `growth` bytes, unless it finishes first.
 fn load_and_kill(load: &mut Command, dir: &Path, growth: u64) {
-    let until = bytes_below(dir) + growth;
+    let mut least = bytes_below(dir);
     let mut child = load.spawn().unwrap();
     until_true("the load writes nothing", || {
-        child.try_wait().unwrap().is_some() || bytes_below(dir) >= until
+        // The directory first shrinks, because the engine compresses its log.
+        let bytes = bytes_below(dir);
+        least = least.min(bytes);
+        child.try_wait().unwrap().is_some() || bytes >= least + growth
     });
     child.kill().unwrap();
     assert!(matches!(child.wait().unwrap().code(), None | Some(0)), "the load has failed");
