@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures_util::future::join;
 use kvs::board::{Mode, Period};
 use kvs::entities::Executor;
 use kvs::env::blocking;
@@ -440,57 +439,49 @@ impl Written {
     }
 }
 
-/// A failure, and the position of the first row that may be missing.
-type Stopped = (Option<Position>, Failure);
-type Batch = Vec<Result<(Position, Row), String>>;
-
-/// Writes all rows, and counts them in `written`. It reads each batch while the previous one waits for its sync.
+/// Writes all rows, and counts them in `written`. An error comes with the position of the first row that may be missing.
 async fn write_all<I: Importer>(
     importer: &mut I,
-    rows: Records,
+    mut rows: Records,
     written: &mut Written,
     progress: &Progress,
-) -> Result<Vec<String>, Stopped> {
-    let rows_max = importer.batch_max();
-    let read = |mut rows: Records| blocking(move || (next_batch(&mut rows, rows_max), rows));
-    let (mut batch, mut rows) = read(rows).await;
-    while !batch.is_empty() {
-        let outcome;
-        ((batch, rows), outcome) = join(read(rows), write_batch(importer, batch, written)).await;
-        outcome?;
+) -> Result<Vec<String>, (Option<Position>, Failure)> {
+    loop {
+        let rows_max = importer.batch_max();
+        let batch;
+        (batch, rows) = blocking(move || (next_batch(&mut rows, rows_max), rows)).await;
+        if batch.is_empty() {
+            return importer.finish().await.map_err(|failure| (None, failure));
+        }
+        let parsed: Result<(Vec<_>, Vec<_>), _> =
+            batch.into_iter().map(|row| parse(importer, row)).collect();
+        let (positions, items) = parsed.map_err(|problem| (None, Failure::Refused(problem)))?;
+        let (runs, mut positions): (Vec<_>, _) =
+            (items.chunk_by(I::can_batch).collect(), positions.iter());
+        for run in runs {
+            let positions: Vec<_> = positions.by_ref().take(run.len()).copied().collect();
+            match written.add(importer, run).await {
+                Ok(()) => {}
+                // Find the row that was refused. This also splits a batch that is too large.
+                Err(failure)
+                    if failure.outcome() == Outcome::NotApplied && !failure.is_retryable() =>
+                {
+                    for (position, item) in positions.into_iter().zip(run.chunks(1)) {
+                        let added = written.add(importer, item).await;
+                        added.map_err(|failure| (Some(position), failure))?;
+                    }
+                }
+                Err(failure) => return Err((positions.first().copied(), failure)),
+            }
+        }
         progress.report(Update::Position(written.receipt.rows));
     }
-    importer.finish().await.map_err(|failure| (None, failure))
 }
 
-async fn write_batch<I: Importer>(
-    importer: &mut I,
-    batch: Batch,
-    written: &mut Written,
-) -> Result<(), Stopped> {
-    let parsed: Result<(Vec<_>, Vec<_>), _> =
-        batch.into_iter().map(|row| parse(importer, row)).collect();
-    let (positions, items) = parsed.map_err(|problem| (None, Failure::Refused(problem)))?;
-    let (runs, mut positions): (Vec<_>, _) =
-        (items.chunk_by(I::can_batch).collect(), positions.iter());
-    for run in runs {
-        let positions: Vec<_> = positions.by_ref().take(run.len()).copied().collect();
-        match written.add(importer, run).await {
-            Ok(()) => {}
-            // Find the row that was refused. This also splits a batch that is too large.
-            Err(failure) if failure.outcome() == Outcome::NotApplied && !failure.is_retryable() => {
-                for (position, item) in positions.into_iter().zip(run.chunks(1)) {
-                    let added = written.add(importer, item).await;
-                    added.map_err(|failure| (Some(position), failure))?;
-                }
-            }
-            Err(failure) => return Err((positions.first().copied(), failure)),
-        }
-    }
-    Ok(())
-}
-
-pub(super) fn next_batch(rows: &mut Records, rows_max: usize) -> Batch {
+pub(super) fn next_batch(
+    rows: &mut Records,
+    rows_max: usize,
+) -> Vec<Result<(Position, Row), String>> {
     let (mut batch, mut bytes) = (Vec::new(), 0);
     while batch.len() < rows_max
         && bytes < BATCH_BYTES
